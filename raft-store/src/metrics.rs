@@ -11,38 +11,42 @@ use marketplace::item_media::JobStatus;
 use metrics::{Counter, Gauge, Histogram, counter, gauge, histogram};
 use placement::{NodeId, ShardId};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 pub use metric_table::{DamageEvent, DamageKind};
+
+/// Histogram buckets for durations on a shard's clock, in seconds.
+const SHARD_CLOCK_BUCKETS: &[f64] = &[0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 10.0];
 
 metric_table::declare! {
     pub const TABLE;
 
-    COMMANDS: Counter = "rushroom_shard_commands_total" or "rushroom_shard_commands_judged_total",
+    COMMANDS: Counter = "rushroom_shard_commands_total",
         "Command replies by outcome: accepted, a rejection code, or the reason that there was no verdict";
-    QUEUE_DEPTH: Gauge = "rushroom_shard_queue_depth_commands" or "rushroom_shard_lane_depth_commands",
-        "Commands queued at a shard's leader";
-    IN_FLIGHT: Gauge = "rushroom_shard_inflight_commands" or "rushroom_shard_flying_commands",
+    QUEUE_DEPTH: Gauge = "rushroom_shard_queue_depth_commands", "Commands queued at a shard's leader";
+    IN_FLIGHT: Gauge = "rushroom_shard_inflight_commands",
         "Commands that a shard's leader has proposed but not yet applied";
-    COMMIT_LATENCY: Histogram = "rushroom_shard_commit_latency_ms" as "rushroom_shard_commit_latency_seconds"
-        or "rushroom_shard_commit_trip_ms", "Time from proposing an entry until it is applied";
+    COMMIT_LATENCY: Histogram = "rushroom_shard_commit_latency_seconds",
+        "Time from proposing an entry until it is applied",
+        buckets = SHARD_CLOCK_BUCKETS;
     ENTRY_SIZE: Histogram = "rushroom_shard_entry_size_commands", "Commands per log entry";
-    TICK_ENTRIES: Counter = "rushroom_shard_tick_entries_total" or "rushroom_shard_beats_total",
-        "Log entries that only advance the shard clock";
-    TICK_DELAY: Histogram = "rushroom_shard_tick_delay_ms" as "rushroom_shard_tick_delay_seconds"
-        or "rushroom_shard_beat_late_ms", "Time from when a tick entry was due until it was proposed";
-    STALL_TIME: Counter = "rushroom_shard_clock_stall_ms_total" as "rushroom_shard_clock_stall_seconds_total"
-        or "rushroom_shard_held_ms_total", "Real time during which the shard clock was stalled";
-    STALLS: Counter = "rushroom_shard_clock_stalls_total" or "rushroom_shard_holds_total",
-        "Clock stalls recorded in the log";
-    STALL_OVER_LIMIT: Gauge = "rushroom_shard_clock_stall_over_limit" or "rushroom_shard_strained",
+    TICK_ENTRIES: Counter = "rushroom_shard_tick_entries_total", "Log entries that only advance the shard clock";
+    TICK_DELAY: Histogram = "rushroom_shard_tick_delay_seconds",
+        "Time from when a tick entry was due until it was proposed",
+        buckets = SHARD_CLOCK_BUCKETS;
+    STALL_TIME: Counter = "rushroom_shard_clock_stall_seconds_total",
+        "Real time during which the shard clock was stalled";
+    STALLS: Counter = "rushroom_shard_clock_stalls_total", "Clock stalls recorded in the log";
+    STALL_OVER_LIMIT: Gauge = "rushroom_shard_clock_stall_over_limit",
         "1 while the shard clock stalls so much that another replica should lead";
-    CLAMPED: Counter = "rushroom_shard_clamped_timestamps_total" or "rushroom_shard_clamped_stamps_total",
+    CLAMPED: Counter = "rushroom_shard_clamped_timestamps_total",
         "Timestamps clamped to their bounds; any value above 0 is a bug";
-    LEADER_EPOCHS: Counter = "rushroom_shard_leader_epochs_total" or "rushroom_shard_offices_total",
+    LEADER_EPOCHS: Counter = "rushroom_shard_leader_epochs_total",
         "Leader epochs started on this node, by how the previous one ended (after): start, deposed or failed";
-    CLOSE_DELAY: Histogram = "rushroom_shard_close_late_ms" as "rushroom_shard_close_delay_seconds",
-        "Time from an auction's deadline until its close is committed";
-    MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending" or "rushroom_shard_undone_goods",
+    CLOSE_DELAY: Histogram = "rushroom_shard_close_delay_seconds",
+        "Time from an auction's deadline until its close is committed",
+        buckets = SHARD_CLOCK_BUCKETS;
+    MEDIA_JOBS: Gauge = "rushroom_shard_media_jobs_pending",
         "Unfinished image and video jobs in the shards led here, by stage (work): working, waiting or given_up";
     READ_INDEX: Counter = "rushroom_raft_read_index_total",
         "Linearizable reads. Concurrent ones share a ReadIndex round or a log entry to confirm the leader";
@@ -52,45 +56,38 @@ metric_table::declare! {
     BATCHED_WRITES: Counter = "rushroom_raft_batched_writes_total",
         "Record commits and account commands proposed here that could share a log entry";
     LEADS: Gauge = "rushroom_shard_leads", "1 for each shard that this node leads, otherwise 0";
-    OFFLINE_REPLICAS: Gauge = "rushroom_shard_offline_replicas" or "rushroom_shard_shut_replicas",
-        "Replicas that are assigned to this node but not open";
-    FEED_SUBSCRIBERS: Gauge = "rushroom_feed_subscribers" or "rushroom_feed_followers",
-        "Open subscriptions to auction feeds";
+    OFFLINE_REPLICAS: Gauge = "rushroom_shard_offline_replicas", "Replicas that are assigned to this node but not open";
+    FEED_SUBSCRIBERS: Gauge = "rushroom_feed_subscribers", "Open subscriptions to auction feeds";
     FEED_RESYNCS: Counter = "rushroom_feed_resyncs_total",
         "Feed subscribers that lagged and caught up from the event log";
 
-    MOVES: Gauge = "rushroom_moves_in_progress" or "rushroom_moves_under_way",
-        "Replica moves in progress, reported by the leader of shard 0";
-    MOVES_PENDING: Gauge = "rushroom_moves_pending_shards" or "rushroom_moves_shards_to_go",
+    MOVES: Gauge = "rushroom_moves_in_progress", "Replica moves in progress, reported by the leader of shard 0";
+    MOVES_PENDING: Gauge = "rushroom_moves_pending_shards",
         "Shards not yet at their target placement, reported by the leader of shard 0";
-    MOVE_STEPS: Counter = "rushroom_moves_steps_total" or "rushroom_moves_work_total",
+    MOVE_STEPS: Counter = "rushroom_moves_steps_total",
         "Membership changes and leadership transfers requested for moves, by kind and outcome";
-    MOVE_STEP_TIME: Histogram = "rushroom_moves_step_seconds" or "rushroom_moves_work_seconds",
-        "Duration of a move step, by kind";
+    MOVE_STEP_TIME: Histogram = "rushroom_moves_step_seconds", "Duration of a move step, by kind";
     MOVES_PAUSED: Gauge = "rushroom_moves_paused", "1 while an operator has paused all moves";
     MAP_PEERS: Gauge = "rushroom_map_peers", "Other nodes in this node's cluster map, except those that have left";
     MAP_VERSION: Gauge = "rushroom_map_version", "Version of this node's cluster map";
     CLUSTER_VERSION: Gauge = "rushroom_cluster_version", "Active cluster version in this node's cluster map";
     NEWEST_VERSION: Gauge = "rushroom_cluster_version_newest", "Highest cluster version that this build supports";
 
-    QUIESCED: Gauge = "rushroom_raft_quiesced_groups" or "rushroom_raft_resting_groups",
-        "Quiesced replicas on this node";
-    WAKEUPS: Counter = "rushroom_raft_wakeups_total" or "rushroom_raft_woken_total",
+    QUIESCED: Gauge = "rushroom_raft_quiesced_groups", "Quiesced replicas on this node";
+    WAKEUPS: Counter = "rushroom_raft_wakeups_total",
         "Wake-ups of quiesced replicas, by cause (by): proposal, vote, start (of an auction), came (a node returned), orphan (leader lost), asked (by a peer) or wanted (command sent to a remote leader)";
-    CAMPAIGNS: Counter = "rushroom_raft_campaigns_total" or "rushroom_raft_elections_stood_total",
-        "Election campaigns started by this node's replicas";
+    CAMPAIGNS: Counter = "rushroom_raft_campaigns_total", "Election campaigns started by this node's replicas";
     HEARTBEATS: Counter = "rushroom_raft_heartbeats_total",
         "Rounds of Raft heartbeats sent by the groups led here; tick entries replace them in a busy shard";
-    PREFERRED_TRANSFERS: Counter = "rushroom_raft_preferred_leader_transfers_total"
-        or "rushroom_raft_leaders_sent_home_total", "Leadership transfers from this node to a shard's preferred leader";
-    DEGRADED_TRANSFERS: Counter = "rushroom_raft_degraded_leader_transfers_total"
-        or "rushroom_raft_leaders_given_away_total",
+    PREFERRED_TRANSFERS: Counter = "rushroom_raft_preferred_leader_transfers_total",
+        "Leadership transfers from this node to a shard's preferred leader";
+    DEGRADED_TRANSFERS: Counter = "rushroom_raft_degraded_leader_transfers_total",
         "Leadership transfers attempted because this node is degraded, by outcome: done or stayed";
     PEERS_ALIVE: Gauge = "rushroom_raft_peers_alive", "Peers from which this node receives heartbeats";
     PEER_ROUND_TRIP: Gauge = "rushroom_raft_peer_round_trip_seconds",
         "Typical round trip to each other shard node (node)";
     LAG: Gauge = "rushroom_raft_lag_entries", "Maximum replication lag in the groups led here, by follower (node)";
-    DEGRADED: Gauge = "rushroom_raft_degraded" or "rushroom_raft_unfit",
+    DEGRADED: Gauge = "rushroom_raft_degraded",
         "1 while this node should not lead, by reason: disk_low, disk_full, disk_stalled, disk_ailing, clock_rate, clock_step, wall_time or damage";
     LOG_MEMORY: Gauge = "rushroom_raft_log_memory_bytes", "Estimated memory of all Raft logs and unmerged changes";
     DIVERGED_REPLICAS: Counter = "rushroom_raft_diverged_replicas_total",
@@ -98,21 +95,20 @@ metric_table::declare! {
     ROLLBACKS: Counter = "rushroom_raft_rollbacks_total",
         "1 if this process started without writes that the node had synced";
 
-    STALL_TRANSFERS: Counter = "rushroom_clock_stall_leader_transfers_total"
-        or "rushroom_clock_strained_given_up_total", "Leadership transfers from this node because of clock stalls";
+    STALL_TRANSFERS: Counter = "rushroom_clock_stall_leader_transfers_total",
+        "Leadership transfers from this node because of clock stalls";
     CLOCK_RATE: Gauge = "rushroom_clock_rate_ppm",
         "Drift of a peer's monotonic clock against this node's over 10 s, by peer (node); positive if the peer is faster";
-    WALL_OFFSET: Gauge = "rushroom_clock_wall_offset_ms" as "rushroom_clock_wall_offset_seconds"
-        or "rushroom_clock_wall_off_ms", "This node's wall clock minus the median of all reachable nodes";
-    WALL_ERROR: Gauge = "rushroom_clock_wall_error_ms" as "rushroom_clock_wall_error_seconds",
+    WALL_OFFSET: Gauge = "rushroom_clock_wall_offset_seconds",
+        "This node's wall clock minus the median of all reachable nodes";
+    WALL_ERROR: Gauge = "rushroom_clock_wall_error_seconds",
         "Distance from the median within which a majority of the wall clocks fall";
     CLOCK_STEPS: Counter = "rushroom_clock_steps_total", "Detected jumps of this node's monotonic clock";
 
     SNAPSHOT_SENT: Counter = "rushroom_snapshot_sent_bytes_total", "Snapshot bytes sent to lagging replicas";
     SNAPSHOT_RECEIVED: Counter = "rushroom_snapshot_received_bytes_total", "Snapshot bytes received";
     SNAPSHOT_RESUMED: Counter = "rushroom_snapshot_resumed_total", "Snapshot transfers resumed after an interruption";
-    SNAPSHOT_FAILURES: Counter = "rushroom_snapshot_failures_total" or "rushroom_snapshot_broken_total",
-        "Snapshot transfers that ended without an install";
+    SNAPSHOT_FAILURES: Counter = "rushroom_snapshot_failures_total", "Snapshot transfers that ended without an install";
     SNAPSHOT_BLOCK_READS: Counter = "rushroom_snapshot_block_reads_total",
         "Blocks that lookups, scans and merges read from packs";
     BLOCK_WRITTEN: Counter = "rushroom_block_written_bytes_total", "Bytes of blocks appended to packs";
@@ -129,8 +125,7 @@ metric_table::declare! {
     COLD_PAGED_OUT: Counter = "rushroom_cold_paged_out_auctions_total", "Page-outs of finalized auctions";
     COLD_READS: Counter = "rushroom_cold_reads_total", "Reads of cold auctions";
     COLD_FAILURES: Counter = "rushroom_cold_failures_total", "Failed page-outs; the auctions stay in memory";
-    COLD_CORRUPT: Counter = "rushroom_cold_corrupt_records_total" or "rushroom_cold_damaged_records_total",
-        "Corrupt cold records found; they are never served";
+    COLD_CORRUPT: Counter = "rushroom_cold_corrupt_records_total", "Corrupt cold records found; they are never served";
     COLD_REBUILDS: Counter = "rushroom_cold_lookup_rebuilds_total",
         "Rebuilds of the stale or corrupt lookup trees of cold auctions; no data is lost";
     VERIFIED_BYTES: Counter = "rushroom_verifier_read_bytes_total", "Bytes that the background verifier has checked";
@@ -145,13 +140,10 @@ metric_table::declare! {
     DISK_FREE: Gauge = "rushroom_wal_disk_free_bytes", "Free space on the WAL disk";
     DISK_PRESSURE: Gauge = "rushroom_wal_disk_pressure",
         "0: enough free space; 1: below log.low_water_bytes; 2: full and using the reserve";
-    PREALLOCATION_FAILURES: Counter = "rushroom_wal_preallocation_failures_total"
-        or "rushroom_wal_files_not_prepared_total",
+    PREALLOCATION_FAILURES: Counter = "rushroom_wal_preallocation_failures_total",
         "WAL segments that could not be preallocated because of a full disk or an I/O error";
-    TORN_TAILS: Counter = "rushroom_wal_torn_tails_total" or "rushroom_wal_cut_tails_total",
-        "Torn WAL tails truncated at startup";
-    CORRUPT_SHARDS: Gauge = "rushroom_wal_corrupt_shards" or "rushroom_wal_hurt_shards",
-        "Shards with corrupt WAL records, found at startup";
+    TORN_TAILS: Counter = "rushroom_wal_torn_tails_total", "Torn WAL tails truncated at startup";
+    CORRUPT_SHARDS: Gauge = "rushroom_wal_corrupt_shards", "Shards with corrupt WAL records, found at startup";
 }
 
 /// Initializes series to zero, so that alerts and dashboards see their first increase.
@@ -204,7 +196,7 @@ pub struct EpochMetrics {
     commit_latency: Histogram,
     entry_size: Histogram,
     tick_entries: Counter,
-    stall_time: Counter,
+    stall_time: Gauge,
     reported_stall_ms: AtomicU64,
     stall_over_limit: Gauge,
     clamped: Counter,
@@ -228,7 +220,7 @@ impl EpochMetrics {
             commit_latency: histogram!(COMMIT_LATENCY),
             entry_size: histogram!(ENTRY_SIZE),
             tick_entries: counter!(TICK_ENTRIES, "shard" => shard.clone()),
-            stall_time: counter!(STALL_TIME, "shard" => shard.clone()),
+            stall_time: gauge!(STALL_TIME, "shard" => shard.clone()),
             reported_stall_ms: AtomicU64::new(0),
             stall_over_limit: gauge!(STALL_OVER_LIMIT, "shard" => shard.clone()),
             stalls: counter!(STALLS, "shard" => shard.clone()),
@@ -248,7 +240,8 @@ impl EpochMetrics {
     /// Records the epoch's total stall time, and whether the stall ratio is over its limit.
     pub fn record_stall(&self, total_ms: u64, over_limit: bool) {
         let reported = self.reported_stall_ms.swap(total_ms, Ordering::Relaxed);
-        self.stall_time.increment(total_ms.saturating_sub(reported));
+        self.stall_time
+            .increment(Duration::from_millis(total_ms.saturating_sub(reported)));
         self.stall_over_limit.set(f64::from(u8::from(over_limit)));
     }
 
@@ -263,7 +256,7 @@ impl EpochMetrics {
 
     /// Records how late a tick entry was proposed.
     pub fn tick_delay(&self, ms: u64) {
-        self.tick_delay.record(ms as f64);
+        self.tick_delay.record(Duration::from_millis(ms));
     }
 
     /// Counts the clock stalls logged in an entry.
@@ -273,12 +266,12 @@ impl EpochMetrics {
 
     /// Records an entry's commit latency.
     pub fn committed(&self, latency_ms: f64) {
-        self.commit_latency.record(latency_ms);
+        self.commit_latency.record(latency_ms / 1e3);
     }
 
     /// Records how long after its deadline a close was committed.
     pub fn close_late(&self, ms: u64) {
-        self.close_delay.record(ms as f64);
+        self.close_delay.record(Duration::from_millis(ms));
     }
 }
 
@@ -297,8 +290,8 @@ pub fn peer_clock_rate(node: NodeId, ppm: i64) {
 
 /// Records the local wall clock's offset from the median, and the median's error.
 pub fn wall_clock_offset(offset_us: i64, error_us: u64) {
-    gauge!(WALL_OFFSET).set(offset_us as f64 / 1e3);
-    gauge!(WALL_ERROR).set(error_us as f64 / 1e3);
+    gauge!(WALL_OFFSET).set(offset_us as f64 / 1e6);
+    gauge!(WALL_ERROR).set(error_us as f64 / 1e6);
 }
 
 /// Counts a jump of the local monotonic clock.
@@ -345,7 +338,7 @@ pub fn moves_in_progress(moves: usize, pending_shards: usize) {
 }
 
 /// Records a step that the mover requested from a group's leader.
-pub fn move_step(kind: &'static str, done: bool, took: std::time::Duration) {
+pub fn move_step(kind: &'static str, done: bool, took: Duration) {
     counter!(MOVE_STEPS, "kind" => kind, "outcome" => if done { "done" } else { "refused" }).increment(1);
     histogram!(MOVE_STEP_TIME, "kind" => kind).record(took.as_secs_f64());
 }

@@ -17,14 +17,14 @@ metric_table::declare! {
     PACKETS_OUT: Counter = "rushroom_media_packets_out_total",
         "RTP packets sent, by destination (way): viewer or trunk";
     PACKETS_LOST: Counter = "rushroom_media_packets_lost_total", "RTP packets lost on a trunk after all retries";
-    FEC_RECOVERED: Counter = "rushroom_media_packets_fec_recovered_total" or "rushroom_media_packets_mended_total",
+    FEC_RECOVERED: Counter = "rushroom_media_packets_fec_recovered_total",
         "RTP packets lost on a trunk and recovered by FEC";
-    PARENT_FAILOVERS: Counter = "rushroom_media_parent_failovers_total" or "rushroom_media_parents_silent_total",
+    PARENT_FAILOVERS: Counter = "rushroom_media_parent_failovers_total",
         "Failovers of a relayed stream from a silent parent to its standby";
     RETRANSMITTED: Counter = "rushroom_media_packets_retransmitted_total",
         "RTP packets retransmitted, by destination (way): viewer or trunk";
     DROPPED: Counter = "rushroom_media_dropped_total", "Packets and messages dropped by the SFU, by cause (where)";
-    KEYFRAME_REQUESTS: Counter = "rushroom_media_keyframe_requests_total" or "rushroom_media_keyframe_asks_total",
+    KEYFRAME_REQUESTS: Counter = "rushroom_media_keyframe_requests_total",
         "Keyframe requests sent upstream, by destination (way): publisher or trunk";
     VIEWERS: Gauge = "rushroom_media_viewers", "Viewers connected to this node";
     PUBLISHERS: Gauge = "rushroom_media_publishers", "Publishers connected to this node";
@@ -42,7 +42,7 @@ metric_table::declare! {
         "Simulcast layer switches of viewers, by direction (to): higher or lower";
     PAUSED_VIEWERS: Gauge = "rushroom_media_paused_viewers", "Viewers whose video is paused for lack of bandwidth";
     VIDEO_PAUSES: Counter = "rushroom_media_video_pauses_total", "Pauses of a viewer's video for lack of bandwidth";
-    SHED_LAYERS: Gauge = "rushroom_media_shed_layers" or "rushroom_media_spared_layers",
+    SHED_LAYERS: Gauge = "rushroom_media_shed_layers",
         "Simulcast layers that an overloaded send worker (lane) withholds from its viewers; new viewers are refused while all workers are above 0";
     HLS_STREAMS: Gauge = "rushroom_media_hls_streams", "Streams that this node is packaging for HLS";
     RECORDED: Counter = "rushroom_media_recorded_segments_total",

@@ -96,7 +96,7 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
     permissions::set_node_umask(&config);
     let _temporary = use_temporary_directory(&mut config)?;
     raise_open_file_limit();
-    let exporter = metrics::install(config.node_id, config.telemetry_deprecated_metrics)?;
+    let exporter = metrics::install(config.node_id)?;
     crate::limits::report(&config);
     let http = HttpListeners::bind(&config)?;
     let grpc = listen("grpc.listen", config.grpc_listen, config.listen_backlog)?;

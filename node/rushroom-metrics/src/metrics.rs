@@ -1,7 +1,5 @@
 //! The node's own metrics, and the Prometheus recorder behind `/metrics`. Each other crate declares its own metrics.
 
-mod page;
-
 use anyhow::{Context as _, Result};
 use metric_table::{DamageEvent, DamageKind, Metric, MetricKind};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
@@ -28,13 +26,12 @@ metric_table::declare! {
     ARCHIVED: Counter = "rushroom_node_archived_events_total", "Events written to the archive";
     ARCHIVE_FAILED: Counter = "rushroom_node_archive_failed_total",
         "Failed attempts to archive a shard; each is retried after a second without data loss";
-    TLS_EXPIRY: Gauge = "rushroom_node_tls_expiry_days" as "rushroom_node_tls_expiry_seconds"
-        or "rushroom_node_tls_left_days",
+    TLS_EXPIRY: Gauge = "rushroom_node_tls_expiry_seconds",
         "Time until expiry, by certificate (what): certificate (tls.cert), authority (tls.ca) or https (http.tls_cert)";
     TLS_FAILED: Counter = "rushroom_node_tls_failed_total",
         "TLS failures by code and operation (at): accept or dial (handshakes), or rotate (certificate reloads)";
     TLS_ROTATED: Counter = "rushroom_node_tls_rotated_total", "Successful certificate reloads";
-    UNAUTHORIZED: Counter = "rushroom_node_unauthorized_calls_total" or "rushroom_node_not_allowed_total",
+    UNAUTHORIZED: Counter = "rushroom_node_unauthorized_calls_total",
         "gRPC calls rejected because the caller is not authorized";
     MISDIRECTED: Counter = "rushroom_node_misdirected_calls_total",
         "gRPC calls refused because they were meant for another node that had this address";
@@ -45,7 +42,7 @@ metric_table::declare! {
     UPTIME: Gauge = "rushroom_node_uptime_seconds", "Time since the process started";
     READY: Gauge = "rushroom_node_ready", "1 while /readyz reports ready";
     LIMIT: Gauge = "rushroom_node_limit", "Capacity limits in effect, by the name of their key in [limits]";
-    LAST_EXIT: Gauge = "rushroom_node_last_exit" or "rushroom_node_last_end",
+    LAST_EXIT: Gauge = "rushroom_node_last_exit",
         "Always 1; the label (how) gives the previous process's exit: first (none), clean, crashed, failed or diverged";
     LOG_DROPPED: Counter = "rushroom_node_log_dropped_lines_total",
         "Log lines dropped because stderr was stalled, closed or full";
@@ -84,12 +81,6 @@ const TABLES: &[&[Metric]] = &[
     sfu::metrics::TABLE,
 ];
 
-const SECONDS_PER_DAY: f64 = 86_400.0;
-
-/// Histogram buckets for `_ms` metrics, which are measured on a shard's clock.
-const BUCKETS_MS: &[f64] = &[
-    1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 250.0, 500.0, 1000.0, 2500.0, 10_000.0,
-];
 /// Histogram buckets for counts of commands or records.
 const BUCKETS_COUNTS: &[f64] = &[
     1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0, 1024.0, 4096.0,
@@ -99,11 +90,10 @@ const BUCKETS_SECONDS: &[f64] = &[
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
 ];
 
-/// Installs the recorder and describes every metric of every crate. Once per process.
-pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
+/// A builder with the buckets of every histogram.
+fn builder() -> Result<PrometheusBuilder> {
     let by_unit = [
         ("_seconds", BUCKETS_SECONDS),
-        ("_ms", BUCKETS_MS),
         ("_commands", BUCKETS_COUNTS),
         ("_records", BUCKETS_COUNTS),
     ];
@@ -116,7 +106,14 @@ pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
             .set_buckets_for_metric(matcher, buckets)
             .context("metric buckets")?;
     }
-    let handle = builder.install_recorder().context("installing the metrics recorder")?;
+    Ok(builder)
+}
+
+/// Installs the recorder and describes every metric of every crate. Once per process.
+pub fn install(node: u64) -> Result<Exporter> {
+    let handle = builder()?
+        .install_recorder()
+        .context("installing the metrics recorder")?;
     describe();
     // The `sfu` crate initializes its series when the media plane starts.
     admission::metrics::initialize();
@@ -129,10 +126,7 @@ pub fn install(node: u64, with_deprecated: bool) -> Result<Exporter> {
     metrics::counter!(ARCHIVE_FAILED).increment(0);
     metrics::gauge!(INFO, "version" => raft_store::state::cluster_version::BUILD_VERSION, "node" => node.to_string())
         .set(1.0);
-    Ok(Exporter {
-        handle,
-        with_deprecated,
-    })
+    Ok(Exporter { handle })
 }
 
 /// Installs a recorder that has none of a node's series, for `rushroom gateway`.
@@ -140,7 +134,6 @@ pub fn install_without_node() -> Result<Exporter> {
     let handle = PrometheusBuilder::new().install_recorder();
     Ok(Exporter {
         handle: handle.context("installing the metrics recorder")?,
-        with_deprecated: false,
     })
 }
 
@@ -162,12 +155,13 @@ fn describe() {
 #[derive(Clone)]
 pub struct Exporter {
     handle: PrometheusHandle,
-    with_deprecated: bool,
 }
 
 impl Exporter {
     pub fn render(&self) -> String {
-        page::render(&self.handle.render(), TABLES, self.with_deprecated)
+        // A total of seconds is recorded as a gauge, because the recorder's counters hold only integers.
+        let page = self.handle.render();
+        page.replace("_seconds_total gauge\n", "_seconds_total counter\n")
     }
 
     /// Folds the raw samples of histograms into their buckets.
@@ -272,7 +266,7 @@ fn admin_change_counter(outcome: String, forced: bool) -> metrics::Counter {
 
 /// Sets the time until a certificate expires.
 pub fn tls_expiry(what: &'static str, seconds: i64) {
-    metrics::gauge!(TLS_EXPIRY, "what" => what).set(seconds as f64 / SECONDS_PER_DAY);
+    metrics::gauge!(TLS_EXPIRY, "what" => what).set(seconds as f64);
 }
 
 /// Counts a failed handshake or certificate reload.
@@ -340,64 +334,47 @@ pub fn archive_failed() {
 mod tests {
     use super::*;
 
-    /// Each deprecated alias, with its metric.
-    fn aliases() -> impl Iterator<Item = (&'static str, &'static Metric)> {
-        declared().flat_map(|metric| metric.aliases.iter().map(move |alias| (*alias, metric)))
-    }
-
     #[test]
     fn every_name_is_declared_once() {
-        let current = declared().flat_map(|metric| metric.in_seconds.into_iter().chain([metric.name]));
         let mut seen = std::collections::BTreeSet::new();
-        for name in current.chain(aliases().map(|(alias, _)| alias)) {
-            assert!(seen.insert(name), "{name}");
+        for metric in declared() {
+            assert!(seen.insert(metric.name), "{}", metric.name);
         }
     }
 
-    /// The type line and samples of the family `name`, with the name removed.
-    fn family(page: &str, name: &str) -> Vec<String> {
-        let type_line = format!("# TYPE {name} ");
-        let lines = page.lines().skip_while(|line| !line.starts_with(&type_line));
-        let lines = lines.take_while(|line| !line.is_empty());
-        lines.map(|line| line.replace(name, "")).collect()
-    }
-
     #[test]
-    fn each_deprecated_name_has_the_type_labels_and_values_of_its_metric() {
-        let kinds: [fn(&'static str, u32); 3] = [
-            |name, value| metrics::counter!(name, "shard" => value.to_string()).increment(value.into()),
-            |name, value| metrics::gauge!(name).set(f64::from(value)),
-            |name, value| metrics::histogram!(name, "leg" => "hop").record(f64::from(value)),
-        ];
-        for record in kinds {
-            let builder = PrometheusBuilder::new().set_buckets(BUCKETS_MS).unwrap();
-            let recorder = builder.build_recorder();
-            metrics::with_local_recorder(&recorder, || {
-                describe();
-                for ((_, metric), value) in aliases().zip(1..) {
-                    record(metric.name, value);
-                    record(metric.name, value + 100);
-                }
-            });
-            let (handle, with_deprecated) = (recorder.handle(), true);
-            let page = Exporter {
-                handle,
-                with_deprecated,
-            }
-            .render();
-            for (old, metric) in aliases() {
-                let new = metric.name;
-                assert!(family(&page, new).len() > 1, "{new} has no samples");
-                assert_eq!(family(&page, old), family(&page, new), "{old}");
-                let current = metric.in_seconds.unwrap_or(new);
-                assert!(
-                    page.contains(&format!("# HELP {old} Deprecated: use {current}\n")),
-                    "{old}"
-                );
-                for header in ["HELP", "TYPE"] {
-                    assert_eq!(page.matches(&format!("# {header} {old} ")).count(), 1, "{old}");
-                }
-            }
+    fn durations_are_exported_in_seconds() {
+        let recorder = builder().unwrap().build_recorder();
+        metrics::with_local_recorder(&recorder, || {
+            describe();
+            let epoch = raft_store::metrics::EpochMetrics::start(placement::ShardId(0), "start");
+            epoch.record_stall(250, false);
+            epoch.record_stall(750, false);
+            epoch.committed(2.5);
+            epoch.tick_delay(1);
+            epoch.close_late(6_000);
+            raft_store::metrics::wall_clock_offset(-1_500, 500);
+            tls_expiry("certificate", -43_200);
+        });
+        let handle = recorder.handle();
+        let page = Exporter { handle }.render();
+        for line in [
+            "# HELP rushroom_shard_clock_stall_seconds_total Real time during which the shard clock was stalled",
+            "# TYPE rushroom_shard_clock_stall_seconds_total counter",
+            r#"rushroom_shard_clock_stall_seconds_total{shard="0"} 0.75"#,
+            r#"rushroom_shard_commit_latency_seconds_bucket{le="0.001"} 0"#,
+            r#"rushroom_shard_commit_latency_seconds_bucket{le="0.0025"} 1"#,
+            r#"rushroom_shard_tick_delay_seconds_bucket{le="0.001"} 1"#,
+            r#"rushroom_shard_close_delay_seconds_bucket{le="2.5"} 0"#,
+            r#"rushroom_shard_close_delay_seconds_bucket{le="10"} 1"#,
+            "rushroom_clock_wall_offset_seconds -0.0015",
+            "rushroom_clock_wall_error_seconds 0.0005",
+            r#"rushroom_node_tls_expiry_seconds{what="certificate"} -43200"#,
+        ] {
+            assert!(
+                page.lines().any(|exported| exported == line),
+                "{line} is not in:\n{page}"
+            );
         }
     }
 }

@@ -143,10 +143,7 @@ async fn every_monitored_metric_is_exported() {
     let login = fake_login::FakeLogin::start(0).await.unwrap();
     let [(_, issuer), (_, client), (_, secret), ..] = login.node_variables();
     let auth = format!("[auth]\noidc_issuer = '{issuer}'\noidc = '{client}'\noidc_secret = '{secret}'");
-    let cluster = Cluster::start(&format!(
-        "[telemetry]\ndeprecated_metrics = false\n{auth}\n{gateway}\n[backup]\nurl = {url}"
-    ))
-    .await;
+    let cluster = Cluster::start(&format!("{auth}\n{gateway}\n[backup]\nurl = {url}")).await;
     let api = cluster.api(0);
     let (seller, bidders) = create_users(&api, 1).await;
     let (selling, bidding) = (api.with_token(&seller.token), api.with_token(&bidders[0].token));

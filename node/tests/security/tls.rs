@@ -142,7 +142,7 @@ async fn certificates_rotate_without_interrupting_bids() {
     for bid in bids {
         bid.await.unwrap();
     }
-    let left = metric(&cluster, 1, "rushroom_node_tls_expiry_days{what=\"certificate\"}").await;
+    let left = metric(&cluster, 1, "rushroom_node_tls_expiry_seconds{what=\"certificate\"}").await / 86_400.0;
     assert!((89.0..=90.0).contains(&left), "{left} days are left");
     assert!(cluster.logs().contains("[tls_wrong_name]"));
     cluster.assert_no_panic();

@@ -9,7 +9,8 @@ pub use damage::{DamageEvent, DamageKind};
 /// A Prometheus metric type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum MetricKind {
-    /// A total that only grows.
+    /// A total that only grows. The counters of `metrics` hold only integers, so a `_seconds_total` is recorded with
+    /// `gauge!`, and exported as a counter.
     Counter,
     /// A current value.
     Gauge,
@@ -20,35 +21,30 @@ pub enum MetricKind {
 /// One row of a table.
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct Metric {
-    /// The name under which samples are recorded.
+    /// The name under which samples are recorded and exported.
     pub name: &'static str,
     /// The metric's type.
     pub kind: MetricKind,
-    /// For a metric that is recorded in milliseconds or days, the name under which `/metrics` exports it in seconds.
-    pub in_seconds: Option<&'static str>,
-    /// Deprecated names, under which `/metrics` also exports the recorded values.
-    pub aliases: &'static [&'static str],
     /// The `HELP` text.
     pub help: &'static str,
     /// A histogram's bucket bounds, if those that `node` chooses by the name's unit do not fit.
     pub buckets: Option<&'static [f64]>,
 }
 
-/// Declares the table, and for each row a private constant with the name to record under. The parts in brackets are
+/// Declares the table, and for each row a private constant with the name to record under. The part in brackets is
 /// optional:
 ///
 /// ```text
 /// pub const TABLE;
 ///
-/// CONSTANT: Kind = "name" [as "name in seconds"] [or "deprecated alias"]..., "help" [, buckets = BOUNDS];
+/// CONSTANT: Kind = "name", "help" [, buckets = BOUNDS];
 /// ```
 #[macro_export]
 macro_rules! declare {
     (@optional) => { None };
     (@optional $value:expr) => { Some($value) };
     ($visibility:vis const $table:ident; $(
-        $constant:ident: $kind:ident = $name:literal $(as $in_seconds:literal)? $(or $alias:literal)*,
-        $help:literal $(, buckets = $buckets:expr)?;
+        $constant:ident: $kind:ident = $name:literal, $help:literal $(, buckets = $buckets:expr)?;
     )*) => {
         $(const $constant: &str = $name;)*
 
@@ -56,8 +52,6 @@ macro_rules! declare {
         $visibility const $table: &[$crate::Metric] = &[$($crate::Metric {
             name: $name,
             kind: $crate::MetricKind::$kind,
-            in_seconds: $crate::declare!(@optional $($in_seconds)?),
-            aliases: &[$($alias),*],
             help: $help,
             buckets: $crate::declare!(@optional $($buckets)?),
         },)*];

@@ -179,7 +179,7 @@ impl Recorder for CloseDelays {
 
     fn register_histogram(&self, key: &Key, _: &Metadata<'_>) -> Histogram {
         match key.name() {
-            "rushroom_shard_close_late_ms" => Histogram::from_arc(Arc::new(self.clone())),
+            "rushroom_shard_close_delay_seconds" => Histogram::from_arc(Arc::new(self.clone())),
             _ => Histogram::noop(),
         }
     }
@@ -188,7 +188,7 @@ impl Recorder for CloseDelays {
 /// A commit of 700 ms outlasts the clock's lead, so most of it does not pass in shard time.
 #[tokio::test(start_paused = true)]
 async fn close_delay_includes_a_clock_stall() {
-    for (latency, expected_ms) in [(LATENCY, 3.0..100.0), (Duration::from_millis(700), 700.0..f64::MAX)] {
+    for (latency, expected_s) in [(LATENCY, 0.003..0.1), (Duration::from_millis(700), 0.7..f64::MAX)] {
         let delays = CloseDelays::default();
         let _guard = metrics::set_default_local_recorder(&delays);
         let (_log, proposer) = live_over(latency).await;
@@ -202,7 +202,10 @@ async fn close_delay_includes_a_clock_stall() {
         );
         assert_eq!(submit_until_verdict(&proposer, cancel).await.outcome, Ok(()));
         let samples = delays.0.lock().clone();
-        assert!(matches!(samples[..], [ms] if expected_ms.contains(&ms)), "{samples:?}");
+        assert!(
+            matches!(samples[..], [delay] if expected_s.contains(&delay)),
+            "{samples:?}"
+        );
     }
 }
 

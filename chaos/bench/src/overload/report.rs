@@ -201,10 +201,13 @@ impl Measurement {
     fn add_clocks(&self, report: &mut Report) {
         let epochs = self.metrics.sum("rushroom_shard_leader_epochs_total");
         report.judge("new_epochs", epochs, Target::AtMost(0.0));
-        let stalls = self.metrics.sum_by("rushroom_shard_clock_stall_ms_total", "shard", "");
-        let each: Vec<String> = stalls.values().map(|ms| format!("{ms:.0}")).collect();
+        let stalls = self
+            .metrics
+            .sum_by("rushroom_shard_clock_stall_seconds_total", "shard", "");
+        let stalls_ms = stalls.values().map(|seconds| (seconds * 1e3).round());
+        let each: Vec<String> = stalls_ms.clone().map(|ms| format!("{ms:.0}")).collect();
         report.add("stall_ms_by_shard", each.join(" "));
-        let longest = stalls.into_values().reduce(f64::max);
+        let longest = stalls_ms.reduce(f64::max);
         report.judge("stall_max_ms", longest, Target::AtMost(250.0));
         for (name, quantile) in [("close_late_p50_ms", 0.5), ("close_late_max_ms", 1.0)] {
             let lateness = self.close_lateness.iter().map(|late| late.unwrap_or(Duration::MAX));
@@ -266,7 +269,8 @@ mod tests {
         let mut samples = Vec::from(results.map(|result| sample(1_000, 5, result)));
         samples.push(sample(2_000, 5, Ok(())));
         let mut metrics = Metrics::default();
-        metrics.add("rushroom_shard_leader_epochs_total 0\nrushroom_shard_clock_stall_ms_total{shard=\"1\"} 40\n");
+        metrics
+            .add("rushroom_shard_leader_epochs_total 0\nrushroom_shard_clock_stall_seconds_total{shard=\"1\"} 0.04\n");
         let measurement = Measurement {
             peak: 2.5,
             own_peaks: vec![(Kind::Bid, 8.0), (Kind::Read, 100.0)],

@@ -21,8 +21,8 @@ pub(super) async fn step_clock(testbed: &Testbed, step: &Step, id: u64) -> Resul
     let seconds = CLOCK_STEPS_S[step.seed as usize % CLOCK_STEPS_S.len()];
     Environment::set_clock_offset(&testbed.home(id), seconds)?;
     let is_reported = async || {
-        let offset_ms = testbed.metric(id, "rushroom_clock_wall_offset_ms").await;
-        let offset = offset_ms.context("the node reports no clock offset")? / 1e3;
+        let offset = testbed.metric(id, "rushroom_clock_wall_offset_seconds").await;
+        let offset = offset.context("the node reports no clock offset")?;
         ensure!(
             (offset - seconds as f64).abs() < 5.0,
             "the node reports an offset of {offset} s"

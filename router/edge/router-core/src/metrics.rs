@@ -21,23 +21,22 @@ metric_table::declare! {
         "HTTP connections by outcome (fate): accepted, turned_away (limit reached) or silent (no request in time)";
     CLOSES: Counter = "rushroom_edge_closes_total", "WebSockets closed by the edge, by close code";
     ROOMS: Gauge = "rushroom_edge_rooms", "Auctions with a feed at this edge";
-    RESUBSCRIBES: Counter = "rushroom_edge_feed_resubscriptions_total" or "rushroom_edge_refollows_total",
+    RESUBSCRIBES: Counter = "rushroom_edge_feed_resubscriptions_total",
         "Feed resubscriptions, by whether events were missed (gap)";
     ENCODED: Counter = "rushroom_edge_encoded_frames_total", "Frames encoded for rooms (each is shared by all viewers)";
     SENT: Counter = "rushroom_edge_sent_frames_total", "Frames sent to viewers";
     LAG_SNAPSHOTS: Counter = "rushroom_edge_viewer_snapshots_total", "Snapshots sent to viewers that lagged too far";
     CHAT_SKIPPED: Counter = "rushroom_edge_chat_skipped_total", "Chat messages skipped for slow viewers";
     BIDS: Counter = "rushroom_edge_bids_total", "Bids by outcome: accepted, a rejection code, timeout, unavailable";
-    ADMISSION_WAIT: Histogram = "rushroom_edge_admission_wait_seconds" or "rushroom_edge_gate_wait_seconds",
+    ADMISSION_WAIT: Histogram = "rushroom_edge_admission_wait_seconds",
         "Time that bids waited for an admission permit before being sent to the leader";
     BID_TIME: Histogram = "rushroom_edge_bid_seconds", "Bid latency from arrival at the edge to the verdict";
-    LOCAL_VERDICTS: Counter = "rushroom_edge_bids_answered_locally_total" or "rushroom_edge_bids_settled_total",
+    LOCAL_VERDICTS: Counter = "rushroom_edge_bids_answered_locally_total",
         "Bids answered from the local replica or room: definitively too low or too late, or a retry";
-    BIDS_SHED: Counter = "rushroom_edge_bids_shed_total" or "rushroom_edge_bids_turned_away_total",
-        "Bids shed with busy by admission control";
-    THROTTLES: Counter = "rushroom_edge_socket_yields_total" or "rushroom_edge_gave_way_total",
+    BIDS_SHED: Counter = "rushroom_edge_bids_shed_total", "Bids shed with busy by admission control";
+    THROTTLES: Counter = "rushroom_edge_socket_yields_total",
         "Times a WebSocket had to wait for its turn to be read, because of scheduler lag";
-    SHARD_REQUESTS: Counter = "rushroom_edge_shard_requests_total" or "rushroom_edge_asks_total",
+    SHARD_REQUESTS: Counter = "rushroom_edge_shard_requests_total",
         "Requests to shards by reply (answer); only verdict in a stable cluster";
     PROBLEMS: Counter = "rushroom_edge_problems_total", "HTTP error responses by code";
     SIGN_INS: Counter = "rushroom_edge_sign_ins_total", "Successful sign-ins by provider";
@@ -45,17 +44,17 @@ metric_table::declare! {
         "1 while the edge's own check finds an identity provider unreachable or misconfigured";
     SIGN_INS_FAILED: Counter = "rushroom_edge_sign_ins_failed_total", "Failed sign-ins by provider and reason";
     LIMITED: Counter = "rushroom_edge_limited_total", "Requests refused by a rate limit, by kind";
-    INDEX_UPDATES: Counter = "rushroom_edge_account_index_updates_total" or "rushroom_edge_ties_total",
+    INDEX_UPDATES: Counter = "rushroom_edge_account_index_updates_total",
         "Updates of users' auction indexes by outcome (fate): said (applied), again (retried), lost (retries exhausted), full (queue overflow)";
     PUSHES: Counter = "rushroom_edge_pushes_total",
         "Push notifications by outcome (fate): sent, gone (subscription expired), refused (by the push service), lost (retries exhausted), full (queue overflow)";
-    REDIS_ERRORS: Counter = "rushroom_edge_redis_errors_total" or "rushroom_edge_commons_failed_total",
+    REDIS_ERRORS: Counter = "rushroom_edge_redis_errors_total",
         "Failed Redis requests by purpose (about): limits, denied (revocations), viewers, chat";
-    MEDIA_JOBS: Counter = "rushroom_edge_media_jobs_total" or "rushroom_edge_goods_total",
+    MEDIA_JOBS: Counter = "rushroom_edge_media_jobs_total",
         "Image and video jobs on this node, by outcome (fate): ready, refused (permanent), failed (will be retried), put_off (store unreachable)";
     MEDIA_ERASURE_FAILURES: Counter = "rushroom_edge_media_erasure_failures_total",
         "Failed passes that erase the remaining copies of deleted item media; one runs every minute";
-    VIDEO_LATENCY: Histogram = "rushroom_edge_video_latency_seconds" or "rushroom_edge_seen_delay_seconds",
+    VIDEO_LATENCY: Histogram = "rushroom_edge_video_latency_seconds",
         "Video latency reported by viewers, by leg: uplink, hops, receive, buffer, decode, display, whole (their sum), hammer (age of the displayed frame at the close)";
     HLS_REQUESTS: Counter = "rushroom_edge_hls_requests_total",
         "HLS requests for live streams by source: cache, coalesced (joined a fetch), origin (started a fetch) or shed (too many held)";
