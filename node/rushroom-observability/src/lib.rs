@@ -5,6 +5,5 @@
 pub mod backup;
 pub mod exit_status;
 pub mod health;
-mod log_filter;
 pub mod log_queue;
 pub mod telemetry;

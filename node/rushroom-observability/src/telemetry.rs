@@ -4,7 +4,7 @@
 //! crates: exporting the spans of the exporter's HTTP/2 client would create a feedback loop. Metrics are declared in
 //! each crate's `metrics.rs` and scraped from `/metrics`, never pushed.
 
-use super::{log_filter, log_queue::LogQueue};
+use super::log_queue::LogQueue;
 use anyhow::{Context as _, Result};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_otlp::WithExportConfig as _;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tracing::field::Field;
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
-use tracing_subscriber::filter::{FilterExt as _, LevelFilter, filter_fn};
+use tracing_subscriber::filter::{EnvFilter, FilterExt as _, LevelFilter, filter_fn};
 use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::{Context, Filter, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -58,7 +58,7 @@ fn subscriber(
     log: Arc<LogQueue>,
     traces: Option<&SdkTracerProvider>,
 ) -> Result<Box<dyn Subscriber + Send + Sync>> {
-    let filter = log_filter::parse(filter).context("telemetry.log")?;
+    let filter = EnvFilter::try_new(filter).context("telemetry.log")?;
     // Without the level hint, every `trace!` in every library would be checked at run time.
     let filter = filter.and(filter_fn(is_logged).with_max_level_hint(LevelFilter::TRACE));
     let filter = filter.and(SkipRaftShutdownErrors);
@@ -88,7 +88,7 @@ pub fn init_queued_logging(filter: &str, log: Arc<LogQueue>) -> Result<()> {
 }
 
 fn init_logging_to(filter: &str, writer: BoxMakeWriter) -> Result<()> {
-    let filter = log_filter::parse(filter).context("the log filter")?;
+    let filter = EnvFilter::try_new(filter).context("the log filter")?;
     let logs = tracing_subscriber::fmt::layer()
         .with_writer(writer)
         .with_ansi(false)
@@ -206,7 +206,7 @@ mod tests {
     fn openraft_errors_are_logged_unless_a_shutdown_caused_them() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let logs = tracing_subscriber::fmt::layer().with_writer(file.reopen().unwrap());
-        let filter = log_filter::parse("info").unwrap().and(SkipRaftShutdownErrors);
+        let filter = EnvFilter::try_new("info").unwrap().and(SkipRaftShutdownErrors);
         tracing::subscriber::with_default(Registry::default().with(logs.with_filter(filter)), || {
             for cause in ["raft stopped", "disk error"] {
                 tracing::error!(target: "openraft::raft", "stream_append: RaftCore stopped: {cause}");
