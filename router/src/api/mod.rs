@@ -137,6 +137,8 @@ async fn request_timeout(State(state): State<AppState>, request: Request, next: 
     response.unwrap_or_else(|_| Problem::edge(EdgeCode::Timeout).into_response())
 }
 
+const RELEASE_HEADER: HeaderName = HeaderName::from_static("rushroom-release");
+
 const CORS: [(HeaderName, &str); 4] = [
     (header::ACCESS_CONTROL_ALLOW_ORIGIN, "*"),
     (
@@ -150,7 +152,7 @@ const CORS: [(HeaderName, &str); 4] = [
     (
         header::ACCESS_CONTROL_EXPOSE_HEADERS,
         // HLS players use a CDN's `Age` to find the live edge.
-        "accept-post, age, location, link, retry-after, etag, ratelimit, ratelimit-policy, tus-resumable, upload-length, upload-metadata, upload-offset",
+        "accept-post, age, location, link, retry-after, etag, ratelimit, ratelimit-policy, rushroom-release, tus-resumable, upload-length, upload-metadata, upload-offset",
     ),
 ];
 
@@ -189,6 +191,7 @@ async fn common_headers(State(state): State<AppState>, request: Request, next: N
     for (name, value) in SECURITY {
         headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
     }
+    headers.insert(RELEASE_HEADER, HeaderValue::from_static(router_core::RELEASE));
     let bucket = state
         .item_media
         .store

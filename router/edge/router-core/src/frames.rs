@@ -67,6 +67,9 @@ pub enum ServerFrame<'a> {
         /// Whether this is a demo, whose nodes anyone may list. Absent from older releases.
         #[schema(required = false)]
         demo: bool,
+        /// The edge's release, such as `0.7.0`. Absent before 0.7.0.
+        #[schema(required = false)]
+        release: &'static str,
         /// Optional client frames and fields that this edge supports.
         capabilities: &'static [&'static str],
         hears: &'static [&'static str],

@@ -25,3 +25,6 @@ pub mod user_summary;
 pub mod util;
 pub mod viewer_state;
 pub mod webhook_endpoint;
+
+/// The release that this edge states in `hello` and in its responses. An open page of an older one reloads.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");

@@ -229,6 +229,7 @@ impl Session {
             hls_base_url: self.state.options.hls_base(),
             edges: self.state.public_edges(),
             demo: self.state.options.demo,
+            release: router_core::RELEASE,
             capabilities: latency::CAPABILITIES,
             hears: latency::CAPABILITIES,
         });
