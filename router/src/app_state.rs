@@ -2,7 +2,7 @@
 //!
 //! A handler names only its own feature's state, which `api::routes` passes to the handler's crate.
 
-use crate::leftovers::Leftovers;
+use crate::{leftovers::Leftovers, routed_cluster::RoutedCluster};
 use admission::Controller;
 use commerce::{Commerce, ports::Payments};
 use egress::{Effect, Egress};
@@ -19,7 +19,7 @@ use router_admin::{
 use router_audit::AuditLog;
 use router_auth::{
     Authorizer, Tokens,
-    api_token::{ApiTokenVerifier, TokenRecord},
+    api_token::ApiTokenVerifier,
     login::{self, ProviderEntry},
     rate_limits::RateLimits,
     route_state::ExtractorState,
@@ -28,7 +28,6 @@ use router_auth::{
 use router_books::BooksState;
 use router_core::webhook_endpoint::WebhookConfig;
 use router_core::{
-    commerce_ports::RoutedCluster,
     http::{extract::ExtractorConfig, static_files::WebApp},
     options::Options,
     ports::{
@@ -87,6 +86,7 @@ use router_site::{
 use router_socket::ws::SocketState;
 use router_users::{
     account_store::{AccountStore, IndexQueue},
+    api_tokens::{StoredTokens, TokenRecord},
     redactions::{self, Redactions},
     revocations,
 };
@@ -276,7 +276,7 @@ impl Services {
             redactions: Redactions::new(&commerce, &routes, &ports.chats, &ports.journal, ports.archive.clone()));
         let attempts = limits.clone();
         let verifier = ApiTokenVerifier::new(
-            commerce.records.clone(),
+            Box::new(StoredTokens(commerce.records.clone())),
             Box::new(move |peer| attempts.check_api_token(peer)),
         );
         let tokens = Arc::new(Tokens::new(&options));

@@ -20,6 +20,7 @@ mod api;
 mod app_state;
 mod edge;
 mod leftovers;
+mod routed_cluster;
 mod stream_access;
 
 pub use self::api::{asyncapi, openapi};

@@ -1,9 +1,12 @@
 //! The notice: whatever a user is told, in the inbox, by push or by e-mail. These types are stored formats, and store
 //! no personal data.
 
+pub use site_types::notices::NoticeTopic;
+
 use auction::{AuctionId, AuctionView, Currency, Id, Money};
 use commerce_types::{bill::ParcelSummary, ids::short_hash};
 use serde::{Deserialize, Serialize};
+use site_types::notices::AuctionNotice;
 use strum::VariantArray;
 
 /// What has happened.
@@ -118,6 +121,18 @@ pub enum ActivityKind {
     ApplicationRejected,
 }
 
+impl From<AuctionNotice> for ActivityKind {
+    fn from(notice: AuctionNotice) -> ActivityKind {
+        match notice {
+            AuctionNotice::Outbid => ActivityKind::Outbid,
+            AuctionNotice::LeadRestored => ActivityKind::LeadRestored,
+            AuctionNotice::Soon => ActivityKind::AuctionSoon,
+            AuctionNotice::Started => ActivityKind::AuctionStarted,
+            AuctionNotice::Won => ActivityKind::AuctionWon,
+        }
+    }
+}
+
 impl ActivityKind {
     /// Every kind.
     pub const ALL: &[ActivityKind] = Self::VARIANTS;
@@ -208,35 +223,6 @@ pub enum Channel {
     Push,
     /// E-mail.
     Email,
-}
-
-/// A group of notices that a user can turn on or off for each [`Channel`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, VariantArray)]
-#[serde(rename_all = "snake_case")]
-pub enum NoticeTopic {
-    /// Payments that the user owes, offers and discarded pre-bids.
-    Payments,
-    /// The progress of the user's purchases.
-    Purchases,
-    /// The user's sales, and their application to sell.
-    Sales,
-    /// Messages about orders.
-    Messages,
-    /// Disputes and chargebacks.
-    Disputes,
-    /// The lead and the result of auctions in which the user bids.
-    Bids,
-    /// The start of saved shows, watched auctions and lots with a reminder.
-    Reminders,
-    /// The shows of followed sellers.
-    Following,
-    /// Work for the staff.
-    Staff,
-}
-
-impl NoticeTopic {
-    /// Every topic.
-    pub const ALL: [NoticeTopic; NoticeTopic::VARIANTS.len()] = *Self::VARIANTS.first_chunk().unwrap();
 }
 
 /// The line of an order that an activity links to.
@@ -408,6 +394,20 @@ impl Activity {
             BuyerCanceled | ReturnRequested | ReturnShipped | ReturnArrived => NoticeTopic::Sales,
             Message => NoticeTopic::Messages,
             Chargeback | DisputeOpened | DisputeResolved | RefundOffered | RefundOfferDeclined => NoticeTopic::Disputes,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_auction_notice_has_the_id_and_the_topic_of_its_activity() {
+        for &notice in AuctionNotice::VARIANTS {
+            let activity = Activity::new(notice.into(), "tea.7", 0);
+            assert_eq!(notice.id("tea.7"), activity.id, "{notice:?}");
+            assert_eq!(notice.topic(), activity.topic(), "{notice:?}");
         }
     }
 }

@@ -10,7 +10,7 @@ use order_model::{Address, EventKind, LineIndex, LineState, Order, PaymentIndex,
 pub(crate) fn covers(cx: &Context, address: &Address) -> bool {
     cx.site
         .get()
-        .is_some_and(|site| site.shipping.excludes(&Destination::of(address)))
+        .is_some_and(|site| site.shipping.excludes(&Destination::from(address)))
 }
 
 /// Whether a line goes to an excluded country. Without an address: whether its buyer was told that it could.

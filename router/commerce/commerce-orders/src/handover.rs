@@ -233,12 +233,12 @@ impl SavedCheckout {
         };
         let quote = won.quote(line, true)?;
         let paid_address = quote.address.as_ref().filter(|_| quote.is_address_locked);
-        let destination = Destination::of(paid_address.unwrap_or(&self.address));
+        let destination = Destination::from(paid_address.unwrap_or(&self.address));
         let Some(fees) = won.fees_to(line, &destination) else {
             return Ok(false);
         };
         // The room shows the fees to the saved address, which need not be the paid parcel's.
-        let shown = won.fees_to(line, &Destination::of(&self.address));
+        let shown = won.fees_to(line, &Destination::from(&self.address));
         let joins_as_shown = paid_address.is_some() && shown.is_none_or(|shown| fees.additional <= shown.additional);
         won.price_for(&[line], &destination)?;
         Ok(self.source.is_none() || joins_as_shown || !frozen.may_surprise(fees, self.moved_ms))

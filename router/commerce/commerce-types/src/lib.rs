@@ -8,7 +8,6 @@ pub mod cards;
 pub mod charges;
 pub mod error;
 pub mod identity;
-pub mod ids;
 pub mod payments;
 pub mod payouts;
 pub mod platform;
@@ -19,3 +18,5 @@ pub mod returns;
 pub mod saved_methods;
 pub mod shipping;
 pub mod tax;
+
+pub use site_types::ids;

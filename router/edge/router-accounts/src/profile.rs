@@ -176,7 +176,7 @@ pub(crate) async fn erase(
     state.social.erase(&user.id).await?;
     state.redactions.erase_name(&user.id).await?;
     commerce::accounts::handles::detach_all(&state.commerce, &user.id, before.handle.as_ref()).await?;
-    router_auth::api_token::revoke_created_by(&state.social.commerce.records, &user.id).await?;
+    router_users::api_tokens::revoke_created_by(&state.social.commerce.records, &user.id).await?;
     commerce::accounts::erase_late_writes(&state.commerce, &user.id).await?;
     let identities = aliases::provider_users(&before);
     unlink::plan(&state.commerce, &identities).await?;

@@ -16,7 +16,7 @@ use commerce::records::{Page, RecordStore};
 use router_audit::{AuditLog, AuditedAction};
 use router_auth::{
     Caller,
-    api_token::{self, TokenRecord, api_scopes},
+    api_token::{self, api_scopes},
     extract::bearer,
     invalid_token,
 };
@@ -29,6 +29,7 @@ use router_core::{
     sentence,
     util::time::wall_ms,
 };
+use router_users::api_tokens::{self, TokenRecord};
 use std::sync::Arc;
 
 pub use api::admin::{ApiTokenInfo, NewApiToken};
@@ -72,7 +73,7 @@ impl ApiTokens {
     /// Creates a token, and returns it with its description. This is the only time that the token is available.
     #[erased::boxed]
     pub async fn create(&self, who: &str, request: NewApiToken) -> Result<(String, ApiTokenInfo), ApiTokenError> {
-        let (name, partition) = (request.name.as_str(), api_token::partition()?);
+        let (name, partition) = (request.name.as_str(), api_tokens::partition()?);
         let token = api_token::generate(name);
         let record = new_record(who, &request, &token)?;
         if self.records.count::<TokenRecord>(&partition).await? >= TOKENS_MAX {
@@ -95,7 +96,7 @@ impl ApiTokens {
     /// All tokens by name, including expired ones.
     #[erased::boxed]
     pub async fn list(&self) -> Result<Vec<ApiTokenInfo>, ApiTokenError> {
-        let partition = api_token::partition()?;
+        let partition = api_tokens::partition()?;
         let stored = self.records.list::<TokenRecord>(&partition, Page::first(1_000)).await?;
         Ok(stored.into_iter().map(|one| describe(one.name, one.value)).collect())
     }
@@ -103,7 +104,7 @@ impl ApiTokens {
     /// Deletes a token. No edge accepts it once this returns.
     #[erased::boxed]
     pub async fn revoke(&self, who: &str, name: &str) -> Result<(), ApiTokenError> {
-        let partition = api_token::partition()?;
+        let partition = api_tokens::partition()?;
         if api_token::actor_id(name).is_none() || self.records.get::<TokenRecord>(&partition, name).await?.is_none() {
             let detail = "there is no API token with this name";
             return Err(Problem::reason(Reason::NotFound).with_detail(detail).into());

@@ -1,9 +1,8 @@
 //! An audit entry, and the record that stores it.
 
 use archive::Cursor;
-use commerce_core::records::Stored;
-use router_core::records::AuditRecord;
-use serde::Deserialize;
+use commerce_core::records::{Erasure, Export, RecordKind, Retention, Stored};
+use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use utoipa::ToSchema;
 
@@ -45,6 +44,27 @@ impl AuditKind {
         let position = position.map(|(at_ms, id)| format!("{:016x}/{id}", !at_ms));
         format!("{}{}", self.prefix(), position.unwrap_or_default())
     }
+}
+
+/// An entry in the audit log.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+pub struct AuditRecord {
+    /// Unix milliseconds.
+    pub at_ms: u64,
+    pub who: String,
+    /// A sentence in English. It ends in `(refused)` or `(outcome unknown)` unless the action succeeded.
+    pub what: String,
+    /// The reason given, if any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+}
+
+impl RecordKind for AuditRecord {
+    const KIND: &'static str = "audit_entry";
+    const FORMAT: u32 = 1;
+    const EXPORT: Export = Export::Omitted("the operator's record of who did what, for operators and auditors only");
+    const ERASURE: Erasure = Erasure::Keep("accountability; an entry names users by id and copies none of their data");
+    const RETENTION: Retention = Retention::Permanent;
 }
 
 /// An entry of the audit log. Its time and id identify it.

@@ -10,11 +10,10 @@ mod entry;
 mod log;
 mod store;
 
-pub use entry::AuditKind;
+pub use entry::{AuditKind, AuditRecord};
 pub use log::{AuditLog, AuditedAction, PersonalData};
 
 use commerce_core::registry::Registry;
-use router_core::records::AuditRecord;
 
 pub fn register_kinds(registry: &mut Registry) {
     registry.kind::<AuditRecord>().kind::<store::ImportedBatch>();

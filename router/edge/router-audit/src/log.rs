@@ -4,7 +4,7 @@
 //! unknown outcome, and [`AuditedAction::finish`] adds the outcome. A crash can lose only the outcome.
 
 use super::{
-    entry::{AuditEntry, AuditKind, OUTCOME_UNKNOWN, REFUSED},
+    entry::{AuditEntry, AuditKind, AuditRecord, OUTCOME_UNKNOWN, REFUSED},
     store::AuditStore,
 };
 use archive::Cursor;
@@ -12,7 +12,7 @@ use auction::Id;
 use commerce_core::ports::Cluster;
 use quick_cache::sync::Cache;
 use router_auth::User;
-use router_core::{audit_text::Sentence, http::problem::Problem, records::AuditRecord, sentence};
+use router_core::{audit_text::Sentence, http::problem::Problem, sentence};
 use std::{
     sync::{
         Arc,

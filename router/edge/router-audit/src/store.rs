@@ -4,7 +4,7 @@
 //! writers share no head record and any stripe can take it. An action's entry is written twice: provisionally, and then
 //! with its outcome. A list merges the stripes, and keeps the final version of each name.
 
-use super::entry::{AuditEntry, AuditKind};
+use super::entry::{AuditEntry, AuditKind, AuditRecord};
 use archive::Cursor;
 use auction::Id;
 use commerce_core::records::{Erasure, Export, Page, RecordKind, Retention};
@@ -22,7 +22,6 @@ use marketplace::{
     record::{Change, RecordWrite},
 };
 use placement::ShardId;
-use router_core::records::AuditRecord;
 use serde::{Deserialize, Serialize};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};

@@ -14,16 +14,14 @@ use api::admin::scopes::{
     AUDIT_READ, BACKUPS_CREATE, BACKUPS_RESTORE, CLUSTER_READ, CLUSTER_WRITE, EMAIL_REPORT, ORDERS_MARK_PAID,
     ORDERS_MARK_REFUNDED, ORDERS_READ, PAYOUTS_READ, PAYOUTS_WRITE, SITE_WRITE, USERS_READ, USERS_WRITE,
 };
-use auction::{Id, Reason, Rights};
+use auction::{Id, Rights};
 use axum::http::{Method, StatusCode};
-use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention};
 use quick_cache::sync::Cache;
 use ring::digest::{SHA256, digest};
 use router_core::{
     http::problem::{Cause, Problem},
     util::{ids::is_account_id, time::wall_ms},
 };
-use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
 pub use api::admin::scopes::all as api_scopes;
@@ -41,51 +39,28 @@ pub fn covers(rights: Rights, scope: &str) -> bool {
     rights.has(Rights::OPERATOR) || (rights.has(Rights::AUDITOR) && READ_SCOPES.contains(&scope))
 }
 
-/// A token as it is stored, under its name.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct TokenRecord {
+/// What the verification of a token needs to know of it.
+pub struct IssuedToken {
     /// SHA-256 of the whole token, in hex.
     pub hash: String,
     pub scopes: Vec<String>,
-    /// An account id, or the name under which `rushroom admin` was run.
-    pub created_by: String,
-    pub created_ms: u64,
+    /// An account id, or the name under which `rushroom admin` was run. `None` if that name is no valid id.
+    pub creator: Option<Id>,
     pub expires_ms: Option<u64>,
 }
 
-impl TokenRecord {
+impl IssuedToken {
     /// The account that created the token, if an account did.
     pub(super) fn creator_account(&self) -> Option<Id> {
-        Id::parse(&self.created_by).filter(is_account_id)
+        self.creator.clone().filter(is_account_id)
     }
 }
 
-impl RecordKind for TokenRecord {
-    const KIND: &'static str = "api_token";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("belongs to the site");
-    const ERASURE: Erasure = Erasure::Custom("deleted with its creator's account");
-    const RETENTION: Retention = Retention::UntilDeleted;
-}
-
-/// The partition that holds all tokens.
-pub fn partition() -> Result<Id, Problem> {
-    Id::parse("api-tokens").ok_or_else(|| Problem::reason(Reason::Invalid))
-}
-
-/// Deletes the tokens of an account that is being erased. A later account of the same person has the same id.
+/// The port to the tokens that have been created and not revoked.
 #[erased::boxed]
-pub async fn revoke_created_by(records: &RecordStore, account: &Id) -> Result<(), Problem> {
-    for token in records
-        .list::<TokenRecord>(&partition()?, Page::first(VERIFIED_MAX))
-        .await?
-    {
-        if token.value.created_by == account.as_str() {
-            // A record changes only if its name is revoked and used again.
-            records.delete_unchanged(&token).await?;
-        }
-    }
-    Ok(())
+pub trait IssuedTokens: Send + Sync {
+    /// Reads a token linearizably, by its name.
+    async fn find(&self, name: &str) -> Result<Option<IssuedToken>, Problem>;
 }
 
 /// Whether a bearer token is an API token rather than a JWT.
@@ -140,23 +115,23 @@ type AttemptLimit = Box<dyn Fn(IpAddr) -> Result<(), Problem> + Send + Sync>;
 /// Verifies the tokens that clients present. A token is rate-limited by address unless it was valid the last time, so
 /// invalid ones cannot lock out a working script at the same address.
 pub struct ApiTokenVerifier {
-    records: RecordStore,
+    issued: Box<dyn IssuedTokens>,
     limit: AttemptLimit,
     /// Hashes of the tokens that were valid at their last use.
     verified: Cache<String, ()>,
 }
 
 impl ApiTokenVerifier {
-    pub fn new(records: RecordStore, limit: AttemptLimit) -> ApiTokenVerifier {
+    pub fn new(issued: Box<dyn IssuedTokens>, limit: AttemptLimit) -> ApiTokenVerifier {
         ApiTokenVerifier {
-            records,
+            issued,
             limit,
             verified: Cache::new(VERIFIED_MAX),
         }
     }
 
     #[erased::boxed]
-    pub async fn verify(&self, token: &str, peer: IpAddr) -> Result<(TokenRef, TokenRecord), Problem> {
+    pub async fn verify(&self, token: &str, peer: IpAddr) -> Result<(TokenRef, IssuedToken), Problem> {
         let token = TokenRef::parse(token);
         if token
             .as_ref()
@@ -178,11 +153,11 @@ impl ApiTokenVerifier {
 
     /// Reads the record of a token that is neither revoked nor expired.
     #[erased::boxed]
-    pub async fn read(&self, token: &TokenRef) -> Result<TokenRecord, Problem> {
-        let stored = self.records.get::<TokenRecord>(&partition()?, &token.name).await?;
+    pub async fn read(&self, token: &TokenRef) -> Result<IssuedToken, Problem> {
+        let stored = self.issued.find(&token.name).await?;
         // The time of this comparison can reveal only the hash, from which the token cannot be derived.
-        let stored = stored.filter(|stored| stored.value.hash == token.hash);
-        let record = stored.ok_or_else(unknown_token)?.value;
+        let stored = stored.filter(|stored| stored.hash == token.hash);
+        let record = stored.ok_or_else(unknown_token)?;
         if record.expires_ms.is_some_and(|expires_ms| expires_ms <= wall_ms()) {
             return Err(Problem::unauthenticated("the API token has expired").with_cause(Cause::TokenExpired));
         }
@@ -237,18 +212,6 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_stored_format_is_stable() -> serde_json::Result<()> {
-        let stored = r#"{"hash":"ab","scopes":["audit:read"],"created_by":"olga","created_ms":1,"expires_ms":2}"#;
-        assert_eq!(
-            serde_json::to_string(&serde_json::from_str::<TokenRecord>(stored)?)?,
-            stored
-        );
-        let abc = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!((hash("abc").as_str(), TokenRecord::KIND), (abc, "api_token"));
-        Ok(())
-    }
 
     #[test]
     fn names_are_short_ids() {

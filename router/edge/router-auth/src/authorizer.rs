@@ -9,7 +9,7 @@
 
 use super::{
     TokenError, Tokens, VerifiedToken,
-    api_token::{self, ApiTokenVerifier, READ_SCOPES, TokenRecord, TokenRef},
+    api_token::{self, ApiTokenVerifier, IssuedToken, READ_SCOPES, TokenRef},
     invalid_token,
 };
 use auction::{Actor, Id, Reason, Rights};
@@ -207,7 +207,7 @@ impl Authorizer {
         if !record.scopes.iter().any(is_accepted) {
             return Err(Problem::missing_scope(narrowest));
         }
-        let creator = Id::parse(&record.created_by);
+        let creator = record.creator.clone();
         self.require_usable_scope(record, accepted).await?;
         let is_read = READ_SCOPES.contains(narrowest);
         Ok(User {
@@ -272,14 +272,14 @@ impl Authorizer {
         }
     }
 
-    async fn require_usable_scope(&self, record: TokenRecord, accepted: &[&str]) -> Result<(), Problem> {
+    async fn require_usable_scope(&self, record: IssuedToken, accepted: &[&str]) -> Result<(), Problem> {
         let scopes = self.usable_scopes(record).await?;
         let is_usable = scopes.iter().any(|scope| accepted.contains(&scope.as_str()));
         is_usable.then_some(()).ok_or_else(outranks_creator)
     }
 
     /// The scopes of an API token that its creator's present role covers.
-    async fn usable_scopes(&self, record: TokenRecord) -> Result<Vec<String>, Problem> {
+    async fn usable_scopes(&self, record: IssuedToken) -> Result<Vec<String>, Problem> {
         let Some(creator) = record.creator_account() else {
             return Ok(record.scopes);
         };

@@ -5,8 +5,8 @@
 
 use super::{TokenError, Tokens, User, VerifiedToken};
 use auction::{Id, Rights};
-use commerce_types::ids::short_hash;
 use router_core::util::time::wall_ms;
+use site_types::ids::short_hash;
 
 const AUDIENCE: &str = "rushroom-own-data";
 

@@ -17,8 +17,8 @@ use axum::{
     extract::{FromRequestParts, MatchedPath},
     http::{HeaderMap, header, request::Parts},
 };
-use commerce_types::shipping::Destination;
 use router_core::http::{Peer, extract::ExtractorConfig, problem::Problem};
+use site_types::destination::Destination;
 
 pub fn bearer(headers: &HeaderMap) -> Result<Option<&str>, Problem> {
     let Some(value) = headers.get(header::AUTHORIZATION) else {

@@ -37,7 +37,6 @@ mod stream_key;
 use arc_swap::ArcSwap;
 use auction::{Actor, AuctionId, Id, Rights, standing};
 pub use authorizer::{Authorizer, User, granted_rights};
-use commerce_types::shipping::Destination;
 pub use extract::{AuthUser, Bidder, Caller, ConfirmedCaller, TokenUser};
 use jsonwebtoken::Algorithm;
 use quick_cache::sync::Cache;
@@ -49,6 +48,7 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 pub use signing_key::JsonWebKeySet;
 use signing_key::SigningKey;
+use site_types::destination::Destination;
 use std::{collections::HashMap, sync::Arc};
 pub use stream_key::gateway_key;
 

@@ -2,8 +2,8 @@
 
 use super::User;
 use auction::{AuctionId, AuctionView, Id, Reason, Rights};
-use commerce_types::ids::RoomId;
 use router_core::{http::problem::Problem, ports::Freshness, routing::ShardRouter};
+use site_types::ids::RoomId;
 
 /// Authorizes a read. A private auction is visible to its seller and operators only, a deleted one to nobody.
 /// A show's stage is a draft, but public.

@@ -255,7 +255,7 @@ pub enum ServerFrame<'a> {
         kind: &'a str,
         /// Its row in the user's preferences.
         #[schema(value_type = String)]
-        topic: commerce_core::inbox::NoticeTopic,
+        topic: site_types::notices::NoticeTopic,
         title: &'a str,
         price: u64,
         currency: &'a str,

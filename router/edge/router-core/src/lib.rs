@@ -5,7 +5,6 @@
 
 pub mod audit_text;
 pub mod bid_stats;
-pub mod commerce_ports;
 pub mod dto;
 pub mod frames;
 pub mod http;

@@ -217,7 +217,7 @@ pub(crate) fn leader_call() {
     counter!(LEADER_CALLS).increment(1);
 }
 
-pub(crate) fn records_read(count: usize) {
+pub fn records_read(count: usize) {
     counter!(RECORDS_READ).increment(count as u64);
 }
 

@@ -94,7 +94,7 @@ impl From<&[u8]> for HyperLogLog {
 
 /// A hash of a viewer's id or address that is the same on every edge.
 pub fn viewer_hash(name: &str) -> u64 {
-    commerce_types::ids::stable_hash(name)
+    site_types::ids::stable_hash(name)
 }
 
 /// The leader's aggregate of the reports for one auction.

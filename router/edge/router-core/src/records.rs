@@ -1,5 +1,4 @@
-//! The JSON records that the archive stores: auctions, events, orders, chat messages, moderation actions and audit
-//! entries.
+//! The JSON records that the archive stores: auctions, events, orders, chat messages and moderation actions.
 //!
 //! They use the API's format of release 0.1.0, so their field names and list names must not change. Standard field
 //! names are added when a record is served.
@@ -12,7 +11,6 @@ use crate::{
 use api::ModerationAction;
 use archive::Record;
 use auction::{AuctionId, AuctionView, Event, Id};
-use commerce_core::records::{Erasure, Export, RecordKind, Retention};
 use marketplace::{moderation, order};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -85,27 +83,6 @@ pub struct ModerationRecord {
     pub by: String,
     #[schema(value_type = ModerationAction)]
     pub order: Box<RawValue>,
-}
-
-/// An entry in the audit log.
-#[derive(Clone, Serialize, Deserialize, ToSchema)]
-pub struct AuditRecord {
-    /// Unix milliseconds.
-    pub at_ms: u64,
-    pub who: String,
-    /// A sentence in English. It ends in `(refused)` or `(outcome unknown)` unless the action succeeded.
-    pub what: String,
-    /// The reason given, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub why: Option<String>,
-}
-
-impl RecordKind for AuditRecord {
-    const KIND: &'static str = "audit_entry";
-    const FORMAT: u32 = 1;
-    const EXPORT: Export = Export::Omitted("the operator's record of who did what, for operators and auditors only");
-    const ERASURE: Erasure = Erasure::Keep("accountability; an entry names users by id and copies none of their data");
-    const RETENTION: Retention = Retention::Permanent;
 }
 
 /// A command as the logs show it. `None` for a copy of several entries of the seller's lists.

@@ -1,6 +1,5 @@
 //! The legal identities of sellers and of the operator, in requests and responses.
 
-use commerce_types::identity::{BusinessDetails, IdentityTerms, SellerIdentity, SellerKind};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -10,15 +9,6 @@ use utoipa::ToSchema;
 pub enum SellerCapacity {
     Private,
     Trader,
-}
-
-impl From<SellerKind> for SellerCapacity {
-    fn from(kind: SellerKind) -> SellerCapacity {
-        match kind {
-            SellerKind::Private => SellerCapacity::Private,
-            SellerKind::Trader => SellerCapacity::Trader,
-        }
-    }
 }
 
 /// The name, address and registrations of a person or a business. Each text has at most 200 characters, and is empty if
@@ -49,22 +39,6 @@ pub struct LegalDetails {
     pub vat_number: String,
 }
 
-impl From<BusinessDetails> for LegalDetails {
-    fn from(details: BusinessDetails) -> LegalDetails {
-        LegalDetails {
-            legal_name: details.legal_name,
-            country: details.country,
-            representative: details.representative,
-            address: details.address,
-            phone: details.phone,
-            email: details.email,
-            register_number: details.register_number,
-            permit_number: details.permit_number,
-            vat_number: details.vat_number,
-        }
-    }
-}
-
 /// Who sells a lot, as of its start.
 #[derive(Serialize, ToSchema)]
 pub struct SaleIdentity {
@@ -74,46 +48,4 @@ pub struct SaleIdentity {
     /// Only for a trader whose details the site discloses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub details: Option<Box<LegalDetails>>,
-}
-
-impl SaleIdentity {
-    pub fn new(terms: IdentityTerms, details: Option<BusinessDetails>) -> SaleIdentity {
-        SaleIdentity {
-            kind: terms.kind.into(),
-            verified: terms.is_verified,
-            details: details.map(|details| Box::new(details.into())),
-        }
-    }
-}
-
-/// A seller's identity. Buyers can see `kind`, and a trader's `details`. The rest is never public.
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct LegalIdentity {
-    pub kind: SellerCapacity,
-    pub details: LegalDetails,
-    #[serde(default)]
-    pub tax_number: String,
-    /// The ISO 3166-1 alpha-2 code of the country that issued `tax_number`.
-    #[serde(default)]
-    pub tax_country: String,
-    /// `YYYY-MM-DD`.
-    #[serde(default)]
-    pub birth_date: String,
-    /// An IBAN, or a bank and an account number. It is for reports, and receives no payouts.
-    #[serde(default)]
-    pub bank_account: String,
-}
-
-impl From<SellerIdentity> for LegalIdentity {
-    fn from(identity: SellerIdentity) -> LegalIdentity {
-        LegalIdentity {
-            kind: identity.kind.into(),
-            details: identity.business_details().into(),
-            tax_number: identity.tax_number,
-            tax_country: identity.tax_country,
-            birth_date: identity.birth_date,
-            bank_account: identity.bank_account,
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! The body of the `summary` frame, and its parts that HTTP routes return too.
 
-use commerce_core::inbox::{Inbox, NoticeTopic};
 use serde::Serialize;
+use site_types::notices::NoticeTopic;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
@@ -43,19 +43,8 @@ pub struct UserSummary {
 /// A saved show has started.
 #[derive(Serialize, ToSchema)]
 pub struct StartedShow {
-    show: String,
-    title: String,
-}
-
-impl StartedShow {
-    /// The inbox's latest one, unless it started before `since_ms`.
-    pub fn of(inbox: &Inbox, since_ms: u64) -> Option<StartedShow> {
-        let notice = inbox.started_show.as_ref().filter(|notice| notice.at_ms >= since_ms)?;
-        Some(StartedShow {
-            show: String::from(notice.room.as_ref()?),
-            title: notice.title.clone(),
-        })
-    }
+    pub show: String,
+    pub title: String,
 }
 
 /// A followed seller went live.
@@ -93,15 +82,4 @@ pub struct UnreadCounts {
     pub account: u32,
     /// The number of the newest activity, or 0.
     pub latest: u64,
-}
-
-impl From<Inbox> for UnreadCounts {
-    fn from(Inbox { latest, unread, .. }: Inbox) -> UnreadCounts {
-        UnreadCounts {
-            purchases: unread.purchases,
-            sales: unread.sales,
-            account: unread.account,
-            latest,
-        }
-    }
 }

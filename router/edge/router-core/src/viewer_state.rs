@@ -1,8 +1,6 @@
 //! The bodies that both an HTTP route and a WebSocket frame carry: a bidder's standing, a lot's terms and its replays.
 
 use crate::{seller_identity::SaleIdentity, util::renamed_fields::with_standard_names};
-use commerce_types::shipping::RateTable;
-use commerce_types::tax;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -71,24 +69,13 @@ pub struct SaleTerms {
 #[derive(Serialize, ToSchema)]
 pub struct ShippingArea {
     /// A country code, optionally followed by the start of a postal code, as in `KR63`. Empty for the rest of the world.
-    prefix: String,
+    pub prefix: String,
     /// The fee for a parcel's first lot. Absent if the lot does not ship there.
     #[serde(skip_serializing_if = "Option::is_none")]
-    fee: Option<u64>,
+    pub fee: Option<u64>,
     /// The fee for each further lot.
     #[serde(skip_serializing_if = "Option::is_none")]
-    additional_fee: Option<u64>,
-}
-
-impl ShippingArea {
-    pub fn list(rates: &RateTable) -> Vec<ShippingArea> {
-        let areas = rates.areas().map(|(prefix, fees)| ShippingArea {
-            prefix: prefix.into(),
-            fee: fees.map(|fees| fees.base),
-            additional_fee: fees.map(|fees| fees.additional),
-        });
-        areas.collect()
-    }
+    pub additional_fee: Option<u64>,
 }
 
 /// Who owes the tax on a sale. The site withholds the tax that it owes, and pays a seller the tax that they owe.
@@ -99,30 +86,12 @@ pub enum TaxLiability {
     Seller,
 }
 
-impl From<tax::Liability> for TaxLiability {
-    fn from(liability: tax::Liability) -> TaxLiability {
-        match liability {
-            tax::Liability::Site => TaxLiability::Site,
-            tax::Liability::Seller => TaxLiability::Seller,
-        }
-    }
-}
-
 /// How a sale is taxed. The amount depends on the buyer's address.
 #[derive(Clone, Serialize, ToSchema)]
 pub struct SaleTax {
     /// Whether the price and the shipping fee include the tax. Otherwise it is added at checkout.
     pub inclusive: bool,
     pub liability: TaxLiability,
-}
-
-impl From<tax::SaleTax> for SaleTax {
-    fn from(sale: tax::SaleTax) -> SaleTax {
-        SaleTax {
-            inclusive: sale.is_inclusive,
-            liability: sale.liability.into(),
-        }
-    }
 }
 
 /// A recording of an auction's stream.

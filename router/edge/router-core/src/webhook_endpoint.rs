@@ -74,7 +74,7 @@ impl WebhookEndpoint {
         let keys = keys.ok_or("expected a secret after the URL: whsec_ and 24 to 64 bytes in base64")?;
         Ok(WebhookEndpoint {
             keys: Arc::new(ArcSwap::from_pointee(keys)),
-            id: commerce_types::ids::short_hash(url.as_str(), 8),
+            id: site_types::ids::short_hash(url.as_str(), 8),
             url,
         })
     }

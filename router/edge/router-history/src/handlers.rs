@@ -8,7 +8,7 @@ use archive::{Cursor, Record};
 use auction::{Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use futures_util::future::join_all;
-use router_audit::AuditKind;
+use router_audit::{AuditKind, AuditRecord};
 use router_auth::{AuthUser, Caller, User, visibility::read_visible};
 use router_core::{
     http::{
@@ -18,7 +18,7 @@ use router_core::{
         query,
     },
     ports::Freshness,
-    records::{AuditRecord, ChatRecord, ChatRecordBody, ModerationRecord},
+    records::{ChatRecord, ChatRecordBody, ModerationRecord},
 };
 use router_users::redactions::{ChatId, MessageRef};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};

@@ -134,6 +134,16 @@ pub(crate) async fn list(
     Ok(axum::Json(InboxPage { items, next }))
 }
 
+/// The badges of an inbox.
+pub fn unread_counts(inbox: &Inbox) -> UnreadCounts {
+    UnreadCounts {
+        purchases: inbox.unread.purchases,
+        sales: inbox.unread.sales,
+        account: inbox.unread.account,
+        latest: inbox.latest,
+    }
+}
+
 /// Count the caller's unread activities. Watch `inbox` to learn of changes.
 #[utoipa::path(get, path = "/api/v1/me/activity/unread", tag = "inbox",
     responses((status = 200, body = UnreadCounts), Problems<401, 403>))]
@@ -143,7 +153,7 @@ pub(crate) async fn unread(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<UnreadCounts>, Problem> {
     state.limits.check_read(peer, Some(&user))?;
-    Ok(axum::Json(Inbox::of(&state.commerce, &user.id).await?.into()))
+    Ok(axum::Json(unread_counts(&Inbox::of(&state.commerce, &user.id).await?)))
 }
 
 /// Selects the activities that match every given field.
@@ -180,5 +190,5 @@ pub(crate) async fn mark_read(
         area: selection.area,
         auctions: selection.auctions.map(parse),
     };
-    Ok(axum::Json(state.commerce.call(&operation).await?.into()))
+    Ok(axum::Json(unread_counts(&state.commerce.call(&operation).await?)))
 }

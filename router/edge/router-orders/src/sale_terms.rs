@@ -12,9 +12,10 @@ use router_core::{
         problem::{Problem, Problems},
     },
     ports::Freshness,
-    viewer_state::{SaleTerms, ShippingArea},
+    viewer_state::{SaleTax, SaleTerms, ShippingArea},
 };
 use router_live::auctions::ports::LotTerms;
+use router_users::seller_bodies::tax_liability;
 use std::{sync::Arc, time::Duration};
 
 /// The lots whose terms an edge caches.
@@ -36,6 +37,15 @@ fn without_exclusions(
     let mut rates = rates.map_or_else(|| RateTable::flat(standard), Arc::unwrap_or_clone);
     rates.exclude(site.shipping.exclusions());
     Some(Arc::new(rates))
+}
+
+fn shipping_areas(rates: &RateTable) -> Vec<ShippingArea> {
+    let areas = rates.areas().map(|(prefix, fees)| ShippingArea {
+        prefix: prefix.into(),
+        fee: fees.map(|fees| fees.base),
+        additional_fee: fees.map(|fees| fees.additional),
+    });
+    areas.collect()
 }
 
 /// A lot's terms. Frozen ones are cached. Others are shared only by concurrent callers.
@@ -65,11 +75,14 @@ pub async fn of_lot(state: &OrdersState, view: &AuctionView) -> Result<SaleTerms
         currency: view.definition.terms.currency.as_str().into(),
         shipping_fee: terms.base_fee.get(),
         additional_shipping_fee: terms.additional_fee.get(),
-        shipping_areas: rates.as_deref().map(ShippingArea::list),
+        shipping_areas: rates.as_deref().map(shipping_areas),
         commission_bps: terms.commission_bps,
         withdrawal_days: terms.returns.map(|terms| terms.withdrawal_days()),
         min_commission: Some(terms.min_commission.get()).filter(|amount| *amount > 0),
-        tax: terms.tax.and_then(|tax| tax.sale).map(Into::into),
+        tax: terms.tax.and_then(|tax| tax.sale).map(|sale| SaleTax {
+            inclusive: sale.is_inclusive,
+            liability: tax_liability(sale.liability),
+        }),
         commission_tax_ppm: terms.tax.map(|tax| tax.commission_ppm).filter(|ppm| *ppm > 0),
         processing_bps: Some(terms.processing_bps).filter(|bps| *bps > 0),
         processing_fixed: Some(terms.processing_fixed.get()).filter(|amount| *amount > 0),

@@ -5,10 +5,10 @@
 
 use auction::AuctionId;
 use axum::extract::ws::Utf8Bytes;
-use commerce_types::ids::ShowId;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use router_core::http::problem::{EdgeCode, Problem};
+use site_types::ids::ShowId;
 use std::{
     collections::HashMap,
     sync::{

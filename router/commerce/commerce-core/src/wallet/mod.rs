@@ -146,7 +146,7 @@ impl Wallet {
     /// The saved address's destination.
     #[must_use]
     pub fn destination(&self) -> Option<Destination> {
-        self.address.as_ref().map(Destination::of)
+        self.address.as_ref().map(Destination::from)
     }
 
     /// The saved card, as the source of a charge.

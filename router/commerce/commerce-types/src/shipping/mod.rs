@@ -6,60 +6,15 @@ mod rate_table;
 mod tests;
 
 pub use rate_table::{Fees, RateTable};
+pub use site_types::destination::{Destination, MAX_PREFIX_CHARS};
 
 use crate::address::Address;
 use auction::{Currency, Money};
 use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc};
 
-/// The longest postal prefix. A [`Destination`] keeps no more of a postal code.
-pub const MAX_PREFIX_CHARS: usize = 5;
-
-/// A country code followed by the start of a postal code, such as `KR63122`.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "String", into = "String")]
-pub struct Destination(Arc<str>);
-
-impl Destination {
-    /// Ignores case, separators, and a country code that is repeated before the postal code, as in `LV-1050`.
-    #[must_use]
-    pub fn new(country: &str, postal_code: &str) -> Destination {
-        let country = country.to_ascii_uppercase();
-        let code = postal_code.trim().to_ascii_uppercase();
-        let code = code.strip_prefix(&format!("{country}-")).unwrap_or(&code);
-        let start = code.chars().filter(char::is_ascii_alphanumeric).take(MAX_PREFIX_CHARS);
-        country.chars().chain(start).collect::<String>().into()
-    }
-
-    /// Whether it has a country, as every validated address does.
-    #[must_use]
-    pub fn is_known(&self) -> bool {
-        !self.0.is_empty()
-    }
-
-    /// An address's destination.
-    #[must_use]
-    pub fn of(address: &Address) -> Destination {
+impl From<&Address> for Destination {
+    fn from(address: &Address) -> Destination {
         Destination::new(&address.country, &address.postal_code)
-    }
-}
-
-impl From<String> for Destination {
-    fn from(code: String) -> Destination {
-        Destination(code.into())
-    }
-}
-
-impl From<Destination> for String {
-    fn from(destination: Destination) -> String {
-        String::from(&*destination.0)
-    }
-}
-
-/// Hides the contents, so that a postal code cannot reach a log.
-impl fmt::Debug for Destination {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Destination(..)")
     }
 }
 
@@ -127,7 +82,7 @@ impl ShippingSettings {
     pub fn excludes(&self, destination: &Destination) -> bool {
         self.exclusions()
             .iter()
-            .any(|country| destination.0.starts_with(country.as_str()))
+            .any(|country| destination.as_str().starts_with(country.as_str()))
     }
 
     /// Whether nothing is set.

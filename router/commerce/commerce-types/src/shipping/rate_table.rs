@@ -102,7 +102,7 @@ impl RateTable {
     /// `None` if the lot does not ship there.
     #[must_use]
     pub fn fees_to(&self, destination: &Destination) -> Option<Fees> {
-        self.get(&destination.0)
+        self.get(destination.as_str())
     }
 
     /// The fees, if they are the same everywhere.

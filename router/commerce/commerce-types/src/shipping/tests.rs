@@ -81,10 +81,3 @@ fn a_promised_destination_stays_and_gets_no_dearer() {
     let earlier = RateTable::flat(STANDARD);
     assert_eq!(table(&[], "KRW").honoring(&earlier).as_flat(), Some(STANDARD));
 }
-
-#[test]
-fn a_destination_is_normalized_and_never_printed() {
-    assert_eq!(String::from(Destination::new("LV", "lv-1050")), "LV1050");
-    assert_eq!(String::from(Destination::new("US", "96813-1234")), "US96813");
-    assert_eq!(format!("{:?}", Destination::new("KR", "63122")), "Destination(..)");
-}

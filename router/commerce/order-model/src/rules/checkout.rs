@@ -102,7 +102,7 @@ impl Order {
         // Join the first paid parcel, and leave out any other.
         let served = |address: Option<&Address>| {
             address
-                .map(Destination::of)
+                .map(Destination::from)
                 .filter(|to| self.fees_to(line, to).is_some())
         };
         let can_join = |other: &LineIndex| self.is_locked(*other) && served(self.address_of(*other)).is_some();
@@ -169,7 +169,7 @@ pub(crate) fn check_out(
     {
         return Err(Error::invalid("address", "must match the address of the paid lots"));
     }
-    draft.order.price_for(&lines, &Destination::of(address))?;
+    draft.order.price_for(&lines, &Destination::from(address))?;
     let fees = draft.order.fees(&lines);
     let payable = lines
         .iter()
@@ -294,7 +294,7 @@ pub(crate) fn correct_address(draft: &mut Draft<'_>, line: LineIndex, address: &
             .parcel_lines(line, |other| other.undisputed_state().is_unshipped());
         draft
             .order
-            .check_redirect(&packed, &Destination::of(address), is_staff)?;
+            .check_redirect(&packed, &Destination::from(address), is_staff)?;
         draft.record(EventKind::AddressChanged, &lines);
     }
     Ok(())

@@ -6,6 +6,7 @@ mod stored;
 
 use auction::Id;
 use commerce::{
+    inbox::Inbox,
     registry::Registry,
     shows::{announcements::NEWS_MS, reminders::Reminder},
     site::{self, Site, consents::Consents},
@@ -21,6 +22,7 @@ use router_core::{
     user_summary::{LotReminder, StartedShow, UserSummary},
     util::shared_cache::SharedCache,
 };
+use router_inbox::activity::unread_counts;
 use router_live::{auctions::lists::AuctionLists, room::Rooms};
 use router_site::social::{
     Social,
@@ -112,8 +114,8 @@ impl ShardTopic for SummaryTopic {
         let is_provisional = own.is_provisional || live.is_err() || site.is_err();
         self.is_provisional.store(is_provisional, Ordering::Relaxed);
         let summary = UserSummary {
-            started_show: StartedShow::of(&stored.inbox, cx.now_ms().saturating_sub(NEWS_MS)),
-            unread: stored.inbox.into(),
+            started_show: started_show(&stored.inbox, cx.now_ms().saturating_sub(NEWS_MS)),
+            unread: unread_counts(&stored.inbox),
             consented: consented(&stored.consents, &site.unwrap_or_default()),
             auctions: own.open,
             watching: stored.watching,
@@ -135,6 +137,15 @@ impl ShardTopic for SummaryTopic {
     fn refresh_interval(&self) -> Option<Duration> {
         self.is_provisional.load(Ordering::Relaxed).then_some(REFRESH_INTERVAL)
     }
+}
+
+/// The saved show that started last, unless that was before `since_ms`.
+fn started_show(inbox: &Inbox, since_ms: u64) -> Option<StartedShow> {
+    let notice = inbox.started_show.as_ref().filter(|notice| notice.at_ms >= since_ms)?;
+    Some(StartedShow {
+        show: String::from(notice.room.as_ref()?),
+        title: notice.title.clone(),
+    })
 }
 
 fn consented(consents: &Consents, site: &Site) -> BTreeMap<String, u64> {

@@ -26,6 +26,7 @@ use router_core::{
     sentence,
 };
 use router_orders::spreadsheet::{Cell, RowPage, RowSource};
+use router_users::seller_bodies::legal_details;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -68,9 +69,9 @@ impl CommissionInvoice {
             issued_on: invoice.issued_on,
             month: invoice.commission.month,
             currency: invoice.commission.currency.as_str().into(),
-            issuer: invoice.issuer.into(),
+            issuer: legal_details(invoice.issuer),
             seller: String::from(seller),
-            customer: customer.map(Into::into),
+            customer: customer.map(legal_details),
             lines: lines.iter().map(TaxLine::of).collect(),
             net,
             tax,

@@ -17,10 +17,11 @@ use router_core::{
         problem::{Problem, Problems},
         query,
     },
-    seller_identity::{LegalIdentity, SellerCapacity},
+    seller_identity::SellerCapacity,
     sentence,
 };
 use router_orders::spreadsheet::{Cell, RowPage, RowSource};
+use router_users::seller_bodies::LegalIdentity;
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;

@@ -4,6 +4,7 @@
 //! such as addresses, error chains or tokens.
 
 mod codes;
+mod operations;
 mod responses;
 
 use super::renamed_variants;
@@ -16,9 +17,9 @@ use axum::{
     response::{IntoResponse, Response},
 };
 pub use codes::{EdgeCode, ProblemCode};
-pub use commerce_types::error::Cause;
 pub use responses::Problems;
 use serde::Serialize;
+pub use site_types::error::Cause;
 use std::fmt::Display;
 use utoipa::{
     ToSchema,

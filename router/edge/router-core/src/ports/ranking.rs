@@ -3,7 +3,7 @@
 //! It depends on no clock, so the top of the cluster is the top of its nodes' tops.
 
 use auction::{AuctionView, Phase};
-use commerce_types::ids::is_rehearsal;
+use site_types::ids::is_rehearsal;
 use std::cmp::Reverse;
 
 /// Keeps the best `limit` live auctions, followed by the `limit` scheduled ones that start first.

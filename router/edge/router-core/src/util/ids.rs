@@ -1,7 +1,7 @@
 //! Conventions for user ids, and the encoding of generated ids.
 
 use auction::Id;
-pub use commerce_types::ids::{base32, is_guest, is_registered, is_rehearsal, system_actor};
+pub use site_types::ids::{base32, is_guest, is_registered, is_rehearsal, system_actor};
 
 /// Like [`is_registered`], for text that a person may have chosen: whether it has the exact form that sign-in derives.
 pub fn is_account_id(id: &Id) -> bool {

@@ -3,17 +3,14 @@
 use super::Room;
 use auction::{AuctionView, Event, Id, Money, Phase};
 use axum::extract::ws::Utf8Bytes;
-use commerce_core::inbox::{Activity, ActivityKind};
 use marketplace::account::Relations;
 use router_core::{
     frames::{ServerFrame, encode},
-    notices::{
-        short_name,
-        triggers::{self, PollState},
-    },
+    notices::{self, PollState},
     util::time::wall_ms,
 };
 use router_watch::FrameQueue;
+use site_types::notices::AuctionNotice;
 use std::{sync::Arc, time::Duration};
 use tokio::time;
 
@@ -90,23 +87,22 @@ impl NoticeFeed {
         } = RoomPoll::of(&self.room)?;
         let before = std::mem::replace(&mut self.last, state);
         let unseen = &events[events.partition_point(|event| event.seq <= before.seq)..];
-        let mut leaders = triggers::leaders_in(unseen);
+        let mut leaders = notices::leaders_in(unseen);
         leaders.extend(before.leader.clone());
         let who = (&self.user, Relations::WATCHES);
-        let is_restored = triggers::restored_leader(unseen) == Some(&self.user);
-        let kind = triggers::notification_for((&before, &self.last), &leaders, who, &view.definition.seller)
-            .or(is_restored.then_some(ActivityKind::LeadRestored))?;
+        let is_restored = notices::restored_leader(unseen) == Some(&self.user);
+        let kind = notices::notification_for((&before, &self.last), &leaders, who, &view.definition.seller)
+            .or(is_restored.then_some(AuctionNotice::LeadRestored))?;
         let occasion = match kind {
-            ActivityKind::Outbid | ActivityKind::LeadRestored => self.last.seq,
+            AuctionNotice::Outbid | AuctionNotice::LeadRestored => self.last.seq,
             _ => view.start_wall_ms.unwrap_or(0),
         };
-        let notice = Activity::new(kind, format!("{}.{occasion}", view.id), wall_ms());
         Some(encode(&ServerFrame::Notice {
             a: view.id.as_str(),
             user: self.user.as_str(),
-            key: &notice.id,
-            kind: short_name(kind)?,
-            topic: notice.topic(),
+            key: &kind.id(&format!("{}.{occasion}", view.id)),
+            kind: kind.short_name(),
+            topic: kind.topic(),
             title: &view.definition.title,
             price,
             currency: view.definition.terms.currency.as_str(),

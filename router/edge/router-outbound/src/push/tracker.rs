@@ -17,11 +17,12 @@ use marketplace::{
     topic::Topic,
 };
 use router_core::{
-    notices::triggers::{self, PollState},
+    notices::{self, PollState},
     ports::Freshness,
     routing::{RouteError, ShardRouter},
     util::time::wall_ms,
 };
+use site_types::notices::AuctionNotice;
 use std::{
     collections::{BTreeSet, HashMap, HashSet},
     mem,
@@ -153,19 +154,19 @@ impl Tracker {
         };
         let last = self.watched.get(&view.id).map_or(current, |watched| &watched.last);
         let seen = events.partition_point(|event| event.seq <= last.seq);
-        let mut leaders = triggers::leaders_in(&events[seen..]);
+        let mut leaders = notices::leaders_in(&events[seen..]);
         leaders.extend(last.leader.clone());
-        let restored = triggers::restored_leader(&events[seen..]);
+        let restored = notices::restored_leader(&events[seen..]);
         for listener in audience.values_mut() {
             let kind = if let Some(new_since_ms) = listener.new_since_ms.take() {
                 missed_notification(found, current, listener, new_since_ms)
             } else {
                 let who = (&listener.account.id, listener.entry.relations);
-                triggers::notification_for((last, current), &leaders, who, &view.definition.seller)
+                notices::notification_for((last, current), &leaders, who, &view.definition.seller)
             };
             let is_restored = restored == Some(&listener.account.id);
-            if let Some(kind) = kind.or(is_restored.then_some(ActivityKind::LeadRestored)) {
-                notify(&listener.account, view, kind);
+            if let Some(kind) = kind.or(is_restored.then_some(AuctionNotice::LeadRestored)) {
+                notify(&listener.account, view, kind.into());
             }
         }
     }
@@ -182,7 +183,7 @@ impl Tracker {
             self.changes.push(changes.map(move |_| auction.clone()).boxed());
             watch
         });
-        let wait_ms = triggers::ms_until_soon(view, now_ms);
+        let wait_ms = notices::ms_until_soon(view, now_ms);
         let announce_at_ms = now_ms
             .checked_add(wait_ms)
             .filter(|_| view.phase == Phase::Scheduled && wait_ms > 0);
@@ -218,19 +219,19 @@ fn missed_notification(
     current: &PollState,
     listener: &Listener,
     new_since_ms: u64,
-) -> Option<ActivityKind> {
+) -> Option<AuctionNotice> {
     let Listener { account, entry, .. } = listener;
     let since_ms = new_since_ms.saturating_sub(RECENT_MS).max(entry.since_ms);
     let (mut before, mut missed) = current.rewound(found.opening.as_deref(), &found.events, since_ms);
     // A first bid is indexed after its verdict, by which time it may have been outbid, or have won.
     if since_ms == entry.since_ms {
-        missed = triggers::leaders_in(&found.events);
+        missed = notices::leaders_in(&found.events);
         if missed.contains(&account.id) && entry.relations.any(Relations::BIDS) {
             before.phase = Phase::Live;
         }
     }
     let who = (&account.id, entry.relations);
-    triggers::notification_for((&before, current), &missed, who, &found.view.definition.seller)
+    notices::notification_for((&before, current), &missed, who, &found.view.definition.seller)
 }
 
 /// Reads an auction and its events after `seq`, or earlier ones too if it `has_newcomer`.

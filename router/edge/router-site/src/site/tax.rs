@@ -18,6 +18,7 @@ use router_core::{
     sentence,
     viewer_state::TaxLiability,
 };
+use router_users::seller_bodies::tax_liability;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -183,7 +184,7 @@ impl SiteTax {
         SiteTax {
             enabled: settings.is_enabled,
             inclusive: settings.is_inclusive,
-            liability: settings.liability.into(),
+            liability: tax_liability(settings.liability),
             source: match settings.source {
                 TaxSource::Table => SiteTaxSource::Table,
                 TaxSource::Provider => SiteTaxSource::Provider,

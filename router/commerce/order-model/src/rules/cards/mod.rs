@@ -50,7 +50,7 @@ pub(crate) fn check_out_win(
     if order.lines[line].state() != LineState::AwaitingCheckout || !order.lines[line].is_payable() {
         return Ok(());
     }
-    let quote = order.quote_to(line, true, Some(Destination::of(saved)))?;
+    let quote = order.quote_to(line, true, Some(Destination::from(saved)))?;
     let address = quote.address.filter(|_| quote.is_address_locked);
     let address = address.unwrap_or_else(|| saved.clone());
     let companions = quote.lines.iter().map(|(at, _)| *at);

@@ -2,6 +2,7 @@
 
 use commerce::orders::model::Line;
 use router_core::viewer_state::TaxLiability;
+use router_users::seller_bodies::tax_liability;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -51,7 +52,7 @@ impl OrderTax {
         Some(OrderTax {
             status,
             inclusive: sale.is_inclusive,
-            liability: sale.liability.into(),
+            liability: tax_liability(sale.liability),
             amount: line.tax_amount().get(),
             refunded: line.refunded_tax().get(),
             jurisdiction: amounts.map(|tax| tax.jurisdiction.clone()),

@@ -6,6 +6,7 @@ use commerce::{
     identity::{self, BusinessDetails, IdentityTerms},
 };
 use router_core::{http::problem::Problem, seller_identity::SaleIdentity, util::shared_cache::SharedCache};
+use router_users::seller_bodies::sale_identity;
 use std::time::Duration;
 
 const CAPACITY: usize = 1_024;
@@ -50,7 +51,7 @@ impl IdentityCache {
     ) -> Result<Option<SaleIdentity>, Problem> {
         let Some(terms) = terms else { return Ok(None) };
         let Disclosure { details, is_withheld } = self.read(cx, seller, terms).await?;
-        Ok(Some(SaleIdentity::new(terms, details.filter(|_| !is_withheld))))
+        Ok(Some(sale_identity(terms, details.filter(|_| !is_withheld))))
     }
 
     /// For an order's parties. It omits details that cannot be read, because the response to an action must not fail.
@@ -62,6 +63,6 @@ impl IdentityCache {
     ) -> Option<SaleIdentity> {
         let terms = terms?;
         let disclosure = self.read(cx, seller, terms).await.unwrap_or_default();
-        Some(SaleIdentity::new(terms, disclosure.details))
+        Some(sale_identity(terms, disclosure.details))
     }
 }

@@ -7,8 +7,9 @@ use commerce_identity::{
 use router_auth::text::CleanText;
 use router_core::{
     http::{problem::Problem, text::text_line},
-    seller_identity::{LegalDetails, LegalIdentity, SellerCapacity},
+    seller_identity::{LegalDetails, SellerCapacity},
 };
+use router_users::seller_bodies::LegalIdentity;
 use serde::Serialize;
 use utoipa::ToSchema;
 

@@ -21,9 +21,9 @@ use router_core::{
         query,
         text::text_block,
     },
-    seller_identity::LegalIdentity,
     sentence,
 };
+use router_users::seller_bodies::LegalIdentity;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};

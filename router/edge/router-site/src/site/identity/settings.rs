@@ -17,6 +17,7 @@ use router_core::{
     sentence,
     util::currency::is_iso_4217,
 };
+use router_users::seller_bodies::legal_details;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -191,7 +192,7 @@ pub(crate) struct SiteIdentity {
 impl SiteIdentity {
     pub(crate) fn of(settings: &IdentitySettings) -> SiteIdentity {
         SiteIdentity {
-            operator: settings.operator.clone().map(Into::into),
+            operator: settings.operator.clone().map(legal_details),
             footer_note: settings.footer_note.clone(),
             register_url: settings.register_url.clone(),
             sellers: settings.sellers.as_ref().map(SellerIdentityRules::of),

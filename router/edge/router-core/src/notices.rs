@@ -1,8 +1,8 @@
 //! Decides which notice a change between two polls of an auction triggers, for devices and open pages alike.
 
 use auction::{AuctionView, Event, EventKind, Id, Outcome, Phase};
-use commerce_core::inbox::ActivityKind;
 use marketplace::account::Relations;
+use site_types::notices::AuctionNotice;
 use std::sync::Arc;
 
 /// How long before its start an auction is announced.
@@ -106,24 +106,24 @@ pub fn notification_for(
     leaders: &[Id],
     (who, relations): (&Id, Relations),
     seller: &Id,
-) -> Option<ActivityKind> {
+) -> Option<AuctionNotice> {
     if before.is_closed() || relations == Relations::default() {
         return None;
     }
     let leads = now.leader.as_ref() == Some(who);
     if now.phase == Phase::Closed(Outcome::Sold) && leads {
-        return Some(ActivityKind::AuctionWon);
+        return Some(AuctionNotice::Won);
     }
     if !leads && now.leader.is_some() && leaders.contains(who) {
-        return Some(ActivityKind::Outbid);
+        return Some(AuctionNotice::Outbid);
     }
     if now.is_closed() || who == seller {
         return None;
     }
     if now.has_begun() && !before.has_begun() {
-        return Some(ActivityKind::AuctionStarted);
+        return Some(AuctionNotice::Started);
     }
-    (now.is_soon && !before.is_soon).then_some(ActivityKind::AuctionSoon)
+    (now.is_soon && !before.is_soon).then_some(AuctionNotice::Soon)
 }
 
 #[cfg(test)]
@@ -141,7 +141,7 @@ mod tests {
 
     /// Checks the notification for ann, who watches and bids, in an auction that bob sells.
     #[track_caller]
-    fn check(before: &PollState, now: &PollState, leaders: &[&str], expected: Option<ActivityKind>) {
+    fn check(before: &PollState, now: &PollState, leaders: &[&str], expected: Option<AuctionNotice>) {
         let id = |text: &str| Id::parse(text).unwrap();
         let leaders: Vec<Id> = leaders.iter().map(|who| id(who)).collect();
         let kind = notification_for((before, now), &leaders, (&id("ann"), Relations(3)), &id("bob"));
@@ -185,38 +185,38 @@ mod tests {
         let (scheduled, near) = (polled(Phase::Scheduled, "", false), polled(Phase::Scheduled, "", true));
         let live = |leader| polled(Phase::Live, leader, false);
         let closed = |outcome, leader| polled(Phase::Closed(outcome), leader, false);
-        check(&scheduled, &near, &[], Some(ActivityKind::AuctionSoon));
-        check(&near.initial_baseline(), &near, &[], Some(ActivityKind::AuctionSoon));
+        check(&scheduled, &near, &[], Some(AuctionNotice::Soon));
+        check(&near.initial_baseline(), &near, &[], Some(AuctionNotice::Soon));
         check(&near, &near, &[], None);
         // The first poll notices a user who was outbid before it.
         check(
             &live("eve").initial_baseline(),
             &live("eve"),
             &["ann", "eve"],
-            Some(ActivityKind::Outbid),
+            Some(AuctionNotice::Outbid),
         );
-        check(&near, &live(""), &[], Some(ActivityKind::AuctionStarted));
+        check(&near, &live(""), &[], Some(AuctionNotice::Started));
         check(&live(""), &live("eve"), &["eve"], None);
-        check(&live("ann"), &live("eve"), &["ann", "eve"], Some(ActivityKind::Outbid));
+        check(&live("ann"), &live("eve"), &["ann", "eve"], Some(AuctionNotice::Outbid));
         // Took and lost the lead between two polls, and the reverse.
         check(
             &live("eve"),
             &live("kim"),
             &["eve", "ann", "kim"],
-            Some(ActivityKind::Outbid),
+            Some(AuctionNotice::Outbid),
         );
         check(&live("ann"), &live("ann"), &["ann", "eve", "ann"], None);
         check(
             &live("ann"),
             &closed(Outcome::Sold, "ann"),
             &["ann"],
-            Some(ActivityKind::AuctionWon),
+            Some(AuctionNotice::Won),
         );
         check(
             &live("ann"),
             &closed(Outcome::Sold, "eve"),
             &["ann", "eve"],
-            Some(ActivityKind::Outbid),
+            Some(AuctionNotice::Outbid),
         );
         check(&live("ann"), &closed(Outcome::Unsold, "ann"), &["ann"], None);
         check(

@@ -1,15 +1,14 @@
 //! The shards as `commerce` sees them, through the edge's routing and retries.
 
-use super::held_jobs::is_held;
-use crate::{
-    metrics,
-    ports::{Accounts, ChatCommand, Chats, Freshness, Orders, Records},
-    routing::{RouteError, ShardRouter, account_effect},
-};
+mod held_jobs;
+
 use auction::{AuctionId, AuctionView, Command, Event, Id, Reason, Verdict};
 use bytes::Bytes;
-use commerce_core::ports::{Cluster, Consistency, EncodeRequest};
-use commerce_types::error::{Error, Result};
+use commerce::{
+    Error, Result,
+    ports::{Cluster, Consistency, EncodeRequest},
+};
+use held_jobs::is_held;
 use marketplace::{
     account::{AccountOp, AccountResult},
     moderation::{ModerationCommand, ModerationResult},
@@ -18,15 +17,20 @@ use marketplace::{
     record::{DueJobs, KeyScan, Record, RecordCommit, RecordQuery, RecordReply, RecordRequest, ScanKey},
 };
 use placement::{ClusterMap, ShardId};
+use router_core::{
+    metrics,
+    ports::{Accounts, ChatCommand, Chats, Freshness, Orders, Records},
+    routing::{RouteError, ShardRouter, account_effect},
+};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-pub struct RoutedCluster {
-    pub routes: Arc<ShardRouter>,
-    pub records: Arc<dyn Records>,
-    pub orders: Arc<dyn Orders>,
-    pub accounts: Arc<dyn Accounts>,
-    pub chats: Arc<dyn Chats>,
+pub(crate) struct RoutedCluster {
+    pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) records: Arc<dyn Records>,
+    pub(crate) orders: Arc<dyn Orders>,
+    pub(crate) accounts: Arc<dyn Accounts>,
+    pub(crate) chats: Arc<dyn Chats>,
 }
 
 fn to_error(error: RouteError) -> Error {

@@ -140,7 +140,7 @@ impl RoomId {
     }
 }
 
-/// The id for a constant of this crate, such as a site-wide partition.
+/// The id for a constant, such as a site-wide partition.
 ///
 /// # Panics
 /// If `text` is not a valid id.

@@ -11,9 +11,9 @@ const HOUSEKEEPING: &[&str] = &[
     MIGRATION_QUEUE,
     SHOW_PUBLISH_QUEUE,
     "bidders",
-    commerce_core::bidders::CLAIM_QUEUE,
-    commerce_core::seller_moderation::QUEUE,
-    commerce_core::bidders::reviews::QUEUE,
+    commerce::bidders::CLAIM_QUEUE,
+    commerce::seller_moderation::QUEUE,
+    commerce::bidders::reviews::QUEUE,
     "erasure",
     "indexes",
 ];
@@ -25,7 +25,7 @@ const OUTBOUND: &[&str] = &[
     "announcements",
     "charges",
     "fees",
-    commerce_core::inbox::mail_queue::QUEUE,
+    commerce::inbox::mail_queue::QUEUE,
     "notifications",
     "processor",
     "reminders",
@@ -37,7 +37,7 @@ const OUTBOUND: &[&str] = &[
 pub(super) fn is_held(state: &RunState, queue: &str) -> bool {
     if state.is_migrating {
         // Claims are auction commands, which would only fail and back off while the shard clocks are stopped.
-        return queue == commerce_core::bidders::CLAIM_QUEUE
+        return queue == commerce::bidders::CLAIM_QUEUE
             || !(HOUSEKEEPING.contains(&queue) || MIGRATION.contains(&queue));
     }
     if state.holds_jobs() {
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn the_migration_runs_its_queues_even_in_a_pause() {
         let running = [MIGRATION_QUEUE, "backfills", "ledgers", "indexes"];
-        let held = [commerce_core::bidders::CLAIM_QUEUE, "orders", "transfers", "webhook-1f"];
+        let held = [commerce::bidders::CLAIM_QUEUE, "orders", "transfers", "webhook-1f"];
         for is_paused in [false, true] {
             let state = RunState {
                 is_migrating: true,

@@ -1,11 +1,11 @@
-//! The HTTP problem of each commerce error.
+//! The HTTP problem of each error of an operation on records.
 
 use crate::{
     http::problem::{EdgeCode, Problem},
     routing::RouteError,
 };
 use auction::Reason;
-use commerce_types::error::{Error, ShowRefusal};
+use site_types::error::{Error, ShowRefusal};
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
@@ -50,8 +50,8 @@ impl From<Error> for Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use commerce_types::error::Cause;
     use serde_json::json;
+    use site_types::error::Cause;
 
     #[test]
     fn a_cause_and_a_limit_change_nothing_else_in_a_problem() {
