@@ -3,5 +3,5 @@
 Each module covers one interface. It extracts a description from a binary or a source tree, and lists the ways in
 which the current build breaks a released description. Additions and aliases are not breaks.
 
-`record.py` writes the snapshots of a new release, and `rust_api.py` generates its check of the `client` crate.
+`record.py` writes the snapshots of a new release.
 """
