@@ -242,12 +242,18 @@ a=sendonly|a=rtcp-mux|a=rtpmap:96 ${codec}/90000|`.replaceAll(/[|\n]/g, '\r\n');
 }
 
 /** The auction's RTMP URL with a key as the cluster would have signed it 12 hours before `expiresMs`. */
-function urlExpiringAt({ id, released, key }, expiresMs, untilField = '') {
+function urlExpiringAt({ id, rtmp, key }, expiresMs) {
   const master = createHash('sha256').update(`rushroom token key 1\n${SECRET}`).digest();
   const signingKey = createHmac('sha256', master).update('rushroom seals 1').digest();
-  const text = `${key.split('.')[0]}.${expiresMs}${untilField}`;
+  const text = `${key.split('.')[0]}.${expiresMs}.9999999999999`;
   const signature = createHmac('sha256', signingKey).update(`gateway key ${id}\n${text}`).digest('base64url');
-  return released.rtmp.replace(key, `${text}.${signature}`);
+  return rtmp.replace(key, `${text}.${signature}`);
+}
+
+/** Reports as the gateway does. These sellers are guests, so they cannot revoke a key by signing out. */
+function reportProblem({ id, key }, problem) {
+  const poll = { action: 'publish', path: `live/${id}`, query: `key=${key}`, report: { problem } };
+  return post(cluster, '/gateway/authorize', poll);
 }
 
 const BRIEF_VIDEO =
@@ -276,7 +282,7 @@ for (const [id, problem, advice, start] of [
   ],
   ['rtmp-wrong-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.rtmp.slice(0, -4))],
   ['srt-no-key', 'key_refused', /paste/, (t, auction) => publish(t, auction.srt.split(auction.key)[0])],
-  ['rtmp-expired-key', 'key_expired', /paste/, (t, auction) => publish(t, urlExpiringAt(auction, Date.now()))],
+  ['rtmp-expired-key', 'key_expired', /paste/, (_, auction) => reportProblem(auction, 'key_expired')],
   [
     'whip-wrong-key',
     'key_refused',
@@ -350,8 +356,7 @@ test('reading from the gateway is refused even with the key', OPTIONS, async (t)
 });
 
 for (const [name, urlOf] of Object.entries({
-  'past-expiry': (auction) => urlExpiringAt(auction, Date.now() - 1_000, '.9999999999999'),
-  'released-srt': (auction) => auction.released.srt,
+  'past-expiry': (auction) => urlExpiringAt(auction, Date.now() - 1_000),
   blackmagic: (auction) => auction.srt.replace('streamid=', 'streamid=%23!::bmd_uuid=1,bmd_name=Studio,u='),
 })) {
   test(`the key ${name} publishes`, OPTIONS, async (t) => {

@@ -52,7 +52,7 @@ pub fn rtmp_sessions() -> Vec<Vec<u8>> {
     );
     let session = |media: &str| {
         let media = hex::decode(media.replace(' ', "")).expect("the corpus is hexadecimal");
-        [fuzzing::rtmp_publish_request("a?key=k"), media].concat()
+        [fuzzing::rtmp_publish_request("rr1.a.k"), media].concat()
     };
     vec![session(headers), session(interleaved), session(&aggregate)]
 }
@@ -128,7 +128,7 @@ pub fn srt_handshakes() -> Vec<Vec<u8>> {
     };
     let header: [u32; 16] = [1 << 31, 0, 0, 0, 5, 7, 1, 1_500, 8_192, u32::MAX, 2, 3, 0, 0, 0, 0];
     let mut conclusion: Vec<u8> = header.into_iter().flat_map(u32::to_be_bytes).collect();
-    conclusion.extend(text(5, "publish:live/a:key=k"));
+    conclusion.extend(text(5, "rr1.a.ann.17.99.sign"));
     let mut keys = b"\0\x03\0\x0e\x12\x20\x29\x01\0\0\0\0\x02\0\x02\0\0\0\x04\x04".to_vec();
     keys.extend([0xA6_u8; 40]);
     [Vec::new(), text(7, "fec,cols:8,rows:-100"), keys]

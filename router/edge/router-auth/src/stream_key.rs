@@ -7,7 +7,7 @@
 //! encoders therefore get a gateway key with the same rights: `SELLER.EXPIRY.UNTIL.HMAC`, signed for one auction.
 //!
 //! An encoder cannot fetch a new key, so both kinds last as long as their auction accepts a stream. Their expiry only
-//! dates them for revocation. Keys from release 0.5.0 and earlier do expire, and most of those have no `UNTIL`.
+//! dates them for revocation. `UNTIL` is a constant.
 
 use super::{TokenError, Tokens, User, VerifiedToken, signer::Signer};
 use auction::{AuctionId, Id, Rights};
@@ -16,7 +16,7 @@ use router_core::util::time::wall_ms;
 pub(super) const AUDIENCE: &str = "rushroom-publish";
 /// The longest time from a key's issue to its expiry.
 const MAX_LIFETIME_MS: u64 = 12 * 3_600_000;
-/// An `UNTIL` in the year 2286, which an edge of release 0.5.0 accepts too.
+/// The `UNTIL` of every gateway key, in the year 2286. A signed key with another one is invalid.
 const NEVER_MS: u64 = 9_999_999_999_999;
 
 fn gateway_purpose(auction: &AuctionId) -> String {
@@ -43,9 +43,10 @@ impl Tokens {
     ) -> Result<VerifiedToken, TokenError> {
         let signed = signer.verify(&gateway_purpose(auction), key);
         let text = signed.ok_or(TokenError::Signature)?.text;
-        let (seller, times) = text.split_once('.').ok_or(TokenError::Malformed)?;
-        let (expiry, until) = times.split_once('.').unwrap_or((times, times));
-        let until_ms: u64 = until.parse().map_err(|_| TokenError::Malformed)?;
+        let fields = text.strip_suffix(&format!(".{NEVER_MS}"));
+        let (seller, expiry) = fields
+            .and_then(|text| text.split_once('.'))
+            .ok_or(TokenError::Malformed)?;
         let token = VerifiedToken {
             id: Id::parse(seller).ok_or(TokenError::Malformed)?,
             name: String::new(),
@@ -54,9 +55,6 @@ impl Tokens {
             ships_to: None,
             expires_at_ms: expiry.parse().map_err(|_| TokenError::Malformed)?,
         };
-        if until_ms <= wall_ms() {
-            return Err(TokenError::Expired);
-        }
         if self.revocations.is_banned(&token.id) {
             return Err(TokenError::Denied);
         }
@@ -129,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_key_of_an_earlier_release_expires() {
+    fn a_key_outlasts_its_expiry() {
         let options = Options::default();
         let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
         let [ann, tea] = ["ann", "tea"].map(|text| Id::parse(text).unwrap());
@@ -139,9 +137,19 @@ mod tests {
         assert_eq!(token.expires_at_ms, past_ms);
         let whip_key = tokens.sign(&token, AUDIENCE, Some(&tea)).unwrap();
         assert_eq!(tokens.verify_publisher(&whip_key), Ok((token, Some(tea.clone()))));
-        let released = |expires_ms: u64| signer.sign("gateway key tea", &format!("ann.{expires_ms}"));
-        assert!(verify(&released(past_ms + 3_600_000)).is_ok());
-        assert_eq!(verify(&released(past_ms)), Err(TokenError::Expired));
+    }
+
+    /// The same secret signed keys that ended at their expiry or their `UNTIL`. They must not become permanent.
+    #[test]
+    fn a_signed_key_without_the_constant_until_is_invalid() {
+        let options = Options::default();
+        let (tokens, signer) = (Tokens::new(&options), Signer::new(&options));
+        let tea = Id::parse("tea").unwrap();
+        let verify = |text: &str| tokens.verify_gateway_key(&signer, &tea, &signer.sign("gateway key tea", text));
+        assert!(verify("ann.1700000000000.9999999999999").is_ok());
+        for text in ["ann.1700000000000", "ann.1700000000000.1700003600000"] {
+            assert_eq!(verify(text), Err(TokenError::Malformed), "{text}");
+        }
     }
 
     #[test]

@@ -12,8 +12,6 @@ use router_testkit::{
 };
 use serde_json::{Value, json};
 
-const ENCODER: &str = "203.0.113.7";
-
 /// An edge with a gateway, and a registered seller with the live auctions `tea` and `cup`.
 async fn with_gateway() -> (TestEdge, TestUser) {
     with_gateway_and(options()).await
@@ -46,10 +44,8 @@ fn gateway_key(stream_key: &Value) -> &str {
     stream_key["rtmp_key"].as_str().unwrap().splitn(3, '.').last().unwrap()
 }
 
-/// Sends a request with all the fields that MediaMTX sends.
-async fn authorize(kit: &TestEdge, action: &str, path: &str, key: &str, ip: &str) -> (u16, Value) {
-    let body = json!({"user": "", "password": "", "token": "", "ip": ip, "action": action, "path": path,
-        "protocol": "rtmp", "id": null, "query": format!("app=x&key={key}")});
+async fn authorize(kit: &TestEdge, action: &str, path: &str, key: &str) -> (u16, Value) {
+    let body = json!({"action": action, "path": path, "query": format!("key={key}")});
     let (status, body) = kit.call(Method::POST, "/api/v1/gateway/authorize", None, body).await;
     assert!(key.is_empty() || !body.to_string().contains(key), "{body}");
     (status.as_u16(), body)
@@ -77,23 +73,21 @@ async fn the_gateway_admits_only_an_auctions_own_key() {
     let (kit, seller) = with_gateway().await;
     let body = stream_key(&kit, &seller, "tea").await;
     let (key, jwt) = (gateway_key(&body), body["token"].as_str().unwrap());
-    // action | path | key | address | status
+    // action | path | key | status
     let table = [
-        ("publish", "live/tea", key, ENCODER, 200),
-        ("read", "live/tea", key, "127.0.0.1", 200),
-        ("read", "live/tea", key, "::1", 200),
-        ("read", "live/tea", key, ENCODER, 403),
-        ("api", "live/tea", key, "127.0.0.1", 403),
-        ("read", "live/tea", "", "127.0.0.1", 401),
-        ("publish", "live/tea", "guessed", ENCODER, 401),
-        ("publish", "live/tea", jwt, ENCODER, 401),
-        ("publish", "live/tea", seller.token.as_str(), ENCODER, 401),
-        ("publish", "live/cup", key, ENCODER, 401),
-        ("publish", "tea", key, ENCODER, 401),
-        ("publish", "live/tea/more", key, ENCODER, 401),
+        ("publish", "live/tea", key, 200),
+        ("read", "live/tea", key, 403),
+        ("api", "live/tea", key, 403),
+        ("publish", "live/tea", "", 401),
+        ("publish", "live/tea", "guessed", 401),
+        ("publish", "live/tea", jwt, 401),
+        ("publish", "live/tea", seller.token.as_str(), 401),
+        ("publish", "live/cup", key, 401),
+        ("publish", "tea", key, 401),
+        ("publish", "live/tea/more", key, 401),
     ];
-    for (row, (action, path, key, ip, status)) in table.into_iter().enumerate() {
-        let (got, body) = authorize(&kit, action, path, key, ip).await;
+    for (row, (action, path, key, status)) in table.into_iter().enumerate() {
+        let (got, body) = authorize(&kit, action, path, key).await;
         assert_eq!(got, status, "row {row}: {body}");
     }
 }
@@ -105,7 +99,7 @@ async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
         stream_key(&kit, &seller, "tea").await,
         stream_key(&kit, &seller, "cup").await,
     );
-    let poll_tea = || authorize(&kit, "publish", "live/tea", gateway_key(&tea), ENCODER);
+    let poll_tea = || authorize(&kit, "publish", "live/tea", gateway_key(&tea));
     assert_eq!(poll_tea().await, (200, json!({"live": false})));
     publish(&kit, "tea", 2);
     assert_eq!(poll_tea().await, (200, json!({"live": true})));
@@ -118,7 +112,7 @@ async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
     let reason = Some("shill bids".to_owned());
     let id = Id::parse(&seller.id).unwrap();
     kit.fake.accounts.apply(&id, AccountOp::Ban { reason }).unwrap();
-    let (status, body) = authorize(&kit, "publish", "live/cup", gateway_key(&cup), ENCODER).await;
+    let (status, body) = authorize(&kit, "publish", "live/cup", gateway_key(&cup)).await;
     assert_eq!((status, &body["code"]), (403, &json!("blocked")));
 }
 
@@ -186,10 +180,10 @@ async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
     let body = stream_key(&kit, &seller, "tea").await;
     let (key, id) = (gateway_key(&body), Id::parse(&seller.id).unwrap());
     let after_issue_ms = body["expires_ms"].as_u64().unwrap() - 12 * 3_600_000 + 1;
-    assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 200);
+    assert_eq!(authorize(&kit, "publish", "live/tea", key).await.0, 200);
     for command in [AccountOp::SignOut { session: None }, sign_in("sue")] {
         kit.fake.accounts.apply_at(&id, command, after_issue_ms).unwrap();
-        assert_eq!(authorize(&kit, "publish", "live/tea", key, ENCODER).await.0, 401);
+        assert_eq!(authorize(&kit, "publish", "live/tea", key).await.0, 401);
         let offer = kit.http.post(kit.url("/whip/tea")).bearer_auth(key);
         let (status, reply) = send_json(offer.header("content-type", "application/sdp").body("v=0")).await;
         assert_eq!(status, 401, "{reply}");
@@ -201,7 +195,7 @@ async fn signing_out_everywhere_revokes_a_gateway_key_for_good() {
 async fn a_refused_key_reaches_the_seller_but_hides_no_other_problem() {
     let (kit, seller) = with_gateway().await;
     let tea = stream_key(&kit, &seller, "tea").await;
-    assert_eq!(authorize(&kit, "publish", "live/tea", "typo", ENCODER).await.0, 401);
+    assert_eq!(authorize(&kit, "publish", "live/tea", "typo").await.0, 401);
     assert_eq!(encoder_problem(&kit, &seller, "tea").await, "key_refused");
     assert_eq!(encoder_problem(&kit, &seller, "cup").await, Value::Null);
 
@@ -222,7 +216,7 @@ async fn a_refused_key_reaches_the_seller_but_hides_no_other_problem() {
     let query = format!("key={}", gateway_key(&tea));
     let poll = json!({"action": "publish", "path": "live/tea", "query": query, "report": {"problem": "b_frames"}});
     kit.call(Method::POST, "/api/v1/gateway/authorize", None, poll).await;
-    authorize(&kit, "publish", "live/tea", "typo", ENCODER).await;
+    authorize(&kit, "publish", "live/tea", "typo").await;
     assert_eq!(encoder_problem(&kit, &seller, "tea").await, "b_frames");
 }
 
@@ -232,12 +226,7 @@ async fn the_key_of_an_ended_auction_is_reported_in_the_sellers_next_studio() {
     let tea = stream_key(&kit, &seller, "tea").await;
     let reason = "broken".into();
     kit.fake.act("tea", "op", Action::Cancel { reason });
-    assert_eq!(
-        authorize(&kit, "publish", "live/tea", gateway_key(&tea), ENCODER)
-            .await
-            .0,
-        403
-    );
+    assert_eq!(authorize(&kit, "publish", "live/tea", gateway_key(&tea)).await.0, 403);
     assert_eq!(encoder_problem(&kit, &seller, "cup").await, "key_refused");
 }
 
@@ -272,7 +261,7 @@ async fn a_key_that_is_checked_too_often_is_limited_but_its_seller_is_not() {
     let (kit, seller) = with_gateway().await;
     let body = stream_key(&kit, &seller, "tea").await;
     let commands_before = kit.fake.accounts.command_count();
-    let check = |_| authorize(&kit, "publish", "live/tea", gateway_key(&body), ENCODER);
+    let check = |_| authorize(&kit, "publish", "live/tea", gateway_key(&body));
     let replies = join_all((0..200).map(check)).await;
     let count = |status: u16| replies.iter().filter(|reply| reply.0 == status).count();
     assert!(count(200) >= 20 && count(429) > 0, "{replies:?}");
@@ -319,12 +308,12 @@ async fn sellers_and_strangers_behind_one_gateway_share_no_rate_limit() {
 
     let offers = join_all((0..200).map(|_| offer_status(&kit, "tea", gateway_key(&tea)))).await;
     assert!(offers.contains(&201) && offers.contains(&429), "{offers:?}");
-    let guesses = join_all((0..50).map(|_| authorize(&kit, "publish", "live/jar", "typo", ENCODER))).await;
+    let guesses = join_all((0..50).map(|_| authorize(&kit, "publish", "live/jar", "typo"))).await;
     assert!(guesses.iter().all(|reply| reply.0 == 401), "{guesses:?}");
 
     assert_eq!(offer_status(&kit, "jar", gateway_key(&jar)).await, 201);
     for (path, key) in [("live/jar", &jar), ("live/tea", &tea)] {
-        let (status, body) = authorize(&kit, "publish", path, gateway_key(key), ENCODER).await;
+        let (status, body) = authorize(&kit, "publish", path, gateway_key(key)).await;
         assert_eq!(status, 200, "{path}: {body}");
     }
     // Other publishers have addresses of their own.

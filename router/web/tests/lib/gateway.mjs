@@ -137,10 +137,5 @@ export async function startEncoderAuction(cluster, id) {
     rtmp: `${settings.rtmp_url}/${settings.rtmp_key}`,
     srt: settings.srt_url,
     key,
-    /** The URLs in the form of release 0.5.0 and earlier. */
-    released: {
-      rtmp: `${settings.rtmp_url}/${id}?key=${key}`,
-      srt: settings.srt_url.replace(settings.rtmp_key, `publish:live/${id}:key=${key}`),
-    },
   };
 }

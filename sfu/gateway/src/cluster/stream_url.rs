@@ -1,7 +1,6 @@
 //! Finds the room and the key in an encoder's URL or SRT stream ID.
 //!
-//! A stream key is the token `rr1.ROOM.KEY`, which may stand anywhere, because encoders reshape what surrounds it. Keys
-//! from release 0.5.0 and earlier have the form `live/ROOM?key=KEY`.
+//! A stream key is the token `rr1.ROOM.KEY`, which may stand anywhere, because encoders reshape what surrounds it.
 //!
 //! Room and key end up in HTTP requests, so their characters and lengths are restricted.
 
@@ -18,21 +17,22 @@ fn split_word<'a>(text: &'a str, symbols: &str, max_bytes: usize) -> Option<(&'a
     (1..=max_bytes).contains(&end).then(|| text.split_at(end))
 }
 
-fn split_room(path: &str) -> Option<(&str, &str)> {
-    split_word(path.trim_start_matches('/'), "_-", MAX_ROOM_BYTES)
+fn split_room(text: &str) -> Option<(&str, &str)> {
+    split_word(text, "_-", MAX_ROOM_BYTES)
 }
 
-/// The texts that follow `prefix` in `url`.
-fn after<'a>(url: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
-    url.match_indices(prefix).map(|(at, prefix)| &url[at + prefix.len()..])
+/// The texts that follow each `rr1.` in `url`.
+fn candidates(url: &str) -> impl Iterator<Item = &str> {
+    url.match_indices(TOKEN_PREFIX)
+        .map(|(at, _)| &url[at + TOKEN_PREFIX.len()..])
 }
 
 pub(super) fn room_and_key(url: &str) -> Option<(&str, &str)> {
-    after(url, TOKEN_PREFIX).find_map(token).or_else(|| path_and_query(url))
+    candidates(url).find_map(token)
 }
 
 fn token(text: &str) -> Option<(&str, &str)> {
-    let (room, rest) = split_word(text, "_-", MAX_ROOM_BYTES)?;
+    let (room, rest) = split_room(text)?;
     let key = rest.strip_prefix('.')?;
     let (word, _) = split_word(key, "_-.", usize::MAX)?;
     let fields: Vec<&str> = word.splitn(4, '.').collect();
@@ -44,22 +44,9 @@ fn token(text: &str) -> Option<(&str, &str)> {
     (has_times && key.len() <= MAX_KEY_BYTES).then_some((room, key))
 }
 
-fn path_and_query(url: &str) -> Option<(&str, &str)> {
-    let path = match url.strip_prefix("rtmp://").or_else(|| url.strip_prefix("rtmps://")) {
-        Some(rest) => rest.split_once('/')?.1,
-        None => url.strip_prefix('/').unwrap_or(url),
-    };
-    let (room, query) = split_room(path.strip_prefix("live/")?)?;
-    query.strip_prefix('?')?.split('&').find_map(|parameter| {
-        let (key, rest) = split_word(parameter.strip_prefix("key=")?, "_-.", MAX_KEY_BYTES)?;
-        (rest.starts_with('/') || rest.trim_ascii().is_empty()).then_some((room, key))
-    })
-}
-
 /// The room that a URL with a missing or garbled key is meant for.
 pub(super) fn room(url: &str) -> Option<&str> {
-    let mut paths = after(url, TOKEN_PREFIX).chain(after(url, "live/"));
-    paths.find_map(split_room).map(|(room, _)| room)
+    candidates(url).find_map(split_room).map(|(room, _)| room)
 }
 
 #[cfg(test)]
@@ -86,36 +73,27 @@ mod tests {
     }
 
     #[test]
-    fn the_url_may_be_split_anywhere() {
-        for url in [
-            "live/a?key=k.1",
-            "/live/a?key=k.1 \n",
-            "live//a?x=1&key=k.1&y",
-            "live/a?key=k.1/",
-            "rtmps://host:1/live/a?key=k.1/a",
+    fn other_characters_and_lengths_are_refused() {
+        let signature = "s".repeat(SIGNATURE_BYTES);
+        let (long_room, long_seller) = ("a".repeat(MAX_ROOM_BYTES + 1), "k".repeat(MAX_KEY_BYTES));
+        for start in [
+            "rr1..ann.17.99",
+            "rr1./../a.ann.17.99",
+            "rr1.a -i.ann.17.99",
+            "rr1.a.ann\r\nHost: x.17.99",
+            "rr1.é.ann.17.99",
+            "rr1.a.ann.17",
+            "live/a?key=ann.17.99",
+            &format!("rr1.{long_room}.ann.17.99"),
+            &format!("rr1.a.{long_seller}.17.99"),
         ] {
-            assert_eq!(room_and_key(url), Some(("a", "k.1")), "{url}");
+            assert_eq!(room_and_key(&format!("{start}.{signature}")), None, "{start}");
         }
-    }
-
-    #[test]
-    fn other_characters_are_refused() {
-        for url in [
-            "live/a",
-            "live/a?key=",
-            "live/../a?key=k",
-            "live/a -i?key=k",
-            "live/a?key=k\r\nHost: x",
-            "live/é?key=k",
-        ] {
-            assert_eq!(room_and_key(url), None, "{url}");
-        }
-        assert_eq!(room_and_key(&format!("live/a?key={}", "k".repeat(257))), None);
     }
 
     #[test]
     fn a_garbled_url_may_still_name_its_room() {
-        assert_eq!(room("rtmp://host/live/a/key=k"), Some("a"));
-        assert_eq!(room("live/?key=k"), None);
+        assert_eq!(room("rtmp://host/live/rr1.a/ann"), Some("a"));
+        assert_eq!(room("live/rr1..ann"), None);
     }
 }

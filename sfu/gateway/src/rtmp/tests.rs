@@ -78,10 +78,10 @@ impl Link {
 
     /// A client that has asked to publish, and has sent `data` without waiting for the response.
     async fn accepted(data: &[u8]) -> Self {
-        let input = [&samples::handshake()[..], &samples::publish_request("a?key=k"), data].concat();
+        let input = [&samples::handshake()[..], &samples::publish_request("rr1.a.k"), data].concat();
         let mut link = Self::with_input(&input).await;
         let urls = link.server.accept().await.unwrap();
-        assert_eq!(urls, ["live/a?key=k", "rtmp://localhost/live/a?key=k"]);
+        assert_eq!(urls, ["live/rr1.a.k", "rtmp://localhost/live/rr1.a.k"]);
         link
     }
 
@@ -272,7 +272,7 @@ async fn reading_stops_while_the_client_ignores_responses() {
 #[tokio::test(start_paused = true)]
 async fn pings_and_full_windows_are_answered() {
     let data = hex(&format!("{PING} 02 000000 000004 05 00000000 00000010"));
-    let sent_bytes = samples::handshake().len() + samples::publish_request("a?key=k").len() + data.len();
+    let sent_bytes = samples::handshake().len() + samples::publish_request("rr1.a.k").len() + data.len();
     let mut link = Link::admitted(&data).await;
     link.drain().await.unwrap();
     let responses = link.responses().await;

@@ -151,19 +151,10 @@ pub(super) fn canonical(peer: SocketAddr) -> SocketAddr {
 }
 
 /// The text in which to find the key. `None` if the caller asks to receive. Some encoders leave the ID percent-encoded.
-///
-/// The form of release 0.5.0, `publish:PATH[:USER:PASSWORD]:QUERY`, becomes `PATH?QUERY`.
 pub(super) fn stream_url(stream_id: &str) -> Option<String> {
     let decoded = percent_encoding::percent_decode_str(stream_id).decode_utf8_lossy();
-    if decoded.starts_with("read:") || decoded.contains("m=request") {
-        return None;
-    }
-    let released = decoded.split('#').next().and_then(|id| {
-        let (path, rest) = id.strip_prefix("publish:")?.split_once(':')?;
-        let query = rest.rsplit(':').next().filter(|query| query.contains("key="))?;
-        Some(format!("{path}?{query}"))
-    });
-    Some(released.unwrap_or_else(|| decoded.into_owned()))
+    let is_receiver = decoded.starts_with("read:") || decoded.contains("m=request");
+    (!is_receiver).then(|| decoded.into_owned())
 }
 
 #[cfg(test)]
@@ -181,15 +172,9 @@ mod tests {
 
     #[test]
     fn only_a_publishers_id_names_a_stream() {
-        for id in [
-            "publish:live/a:key=k",
-            "publish:live/a:user:word:key=k#x",
-            "publish%3Alive%2Fa%3Akey%3Dk",
-        ] {
-            assert_eq!(stream_url(id).as_deref(), Some("live/a?key=k"), "{id}");
-        }
+        assert_eq!(stream_url("rr1.a.k").as_deref(), Some("rr1.a.k"));
         assert_eq!(stream_url("%23!::r=a,m=publish").as_deref(), Some("#!::r=a,m=publish"));
-        assert_eq!(stream_url("read:live/a:key=k"), None);
+        assert_eq!(stream_url("read:rr1.a.k"), None);
         assert_eq!(stream_url("#!::r=a,m=request"), None);
     }
 }

@@ -73,11 +73,12 @@ async fn respond(mut request: TcpStream, status: u16) {
 }
 
 fn publish(address: SocketAddr, options: &str) -> Child {
+    let signature = "s".repeat(43);
     Command::new("/usr/bin/ffmpeg")
         .args("-nostdin -v error -re -stream_loop -1 -i".split(' '))
         .args([SAMPLE, "-c", "copy", "-f", "mpegts"])
         .arg(format!(
-            "srt://{address}?streamid=publish:live/lot-1:key=a.b-c&connect_timeout=60000{options}"
+            "srt://{address}?streamid=rr1.lot-1.ann.17.99.{signature}&connect_timeout=60000{options}"
         ))
         .stderr(Stdio::piped())
         .kill_on_drop(true)

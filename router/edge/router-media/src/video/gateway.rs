@@ -1,4 +1,4 @@
-//! Authorizes RTMP and SRT encoders for the ingest gateway, in the format of MediaMTX's HTTP authentication.
+//! Authorizes RTMP and SRT encoders for the ingest gateway.
 //!
 //! The key in the body is the credential. The rate limit is per key, because all sellers share the gateway's address.
 
@@ -20,7 +20,7 @@ use router_core::{
     ports::Freshness,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc};
 use utoipa::ToSchema;
 
 /// The first segment of a stream's path at the gateway, which RTMP calls the application.
@@ -30,18 +30,15 @@ pub(super) const APPLICATION: &str = "live";
 // Not `Debug`, because it contains a key.
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct GatewayRequest {
-    /// `publish` for an encoder, or `read` for the republishing process in the gateway of release 0.3.0.
+    /// Always `publish`.
     #[serde(default)]
     action: String,
     /// `live/` and the id of the show or auction.
     #[serde(default)]
     path: String,
-    /// The query of the client's URL, which contains `key=`.
+    /// `key=` and the stream key, without its prefix `rr1.ID.`.
     #[serde(default)]
     query: String,
-    /// The client's address. Only loopback addresses may read.
-    #[serde(default)]
-    ip: String,
     /// Present when the gateway polls for an encoder that it has already admitted.
     report: Option<GatewayReport>,
 }
@@ -68,14 +65,6 @@ impl GatewayRequest {
     fn claimed_seller(&self) -> Option<Id> {
         Id::parse(self.auction_and_key()?.1.split_once('.')?.0)
     }
-
-    fn is_allowed_action(&self) -> bool {
-        let is_local = self
-            .ip
-            .parse::<IpAddr>()
-            .is_ok_and(|ip| ip.to_canonical().is_loopback());
-        self.action == "publish" || (self.action == "read" && is_local)
-    }
 }
 
 /// The gateway may admit the client.
@@ -83,10 +72,6 @@ impl GatewayRequest {
 pub(crate) struct GatewayGrant {
     /// Whether the show or auction has a publisher, which may be this gateway.
     live: bool,
-    /// Always absent, because keys no longer expire.
-    #[schema(deprecated)]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    extended_key: Option<String>,
 }
 
 /// Gives every final refusal the status 403. The gateway retries after other statuses.
@@ -126,17 +111,15 @@ pub(crate) async fn authorize_client(
     State(state): State<Arc<VideoState>>,
     Json(request): Json<GatewayRequest>,
 ) -> Result<axum::Json<GatewayGrant>, Problem> {
-    let malformed = || Problem::unauthenticated("the stream's name must be live/ID?key=KEY");
+    let malformed = || Problem::unauthenticated("the path must be live/ID, and the query key=KEY");
     let (auction, key) = request.auction_and_key().ok_or_else(malformed)?;
     let token = state.tokens.verify_gateway_key(&state.signer, &auction, key);
-    if token == Err(TokenError::Expired) {
-        report_expired_key(&state, &auction, &request).await;
-    } else if token == Err(TokenError::Signature) && request.report.is_none() {
+    if token == Err(TokenError::Signature) && request.report.is_none() {
         report_refused_key(&state, &auction).await;
     }
     let token = token.map_err(key_problem)?;
     state.limits.check_gateway_key(&token)?;
-    if !request.is_allowed_action() {
+    if request.action != "publish" {
         return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
     }
     let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
@@ -156,10 +139,7 @@ pub(crate) async fn authorize_client(
         let store_problem = IngestReport::Gateway(problem).store(&*state.streams, &auction);
         join(store_problem, store_warnings(&state, &auction, &warnings)).await;
     }
-    Ok(axum::Json(GatewayGrant {
-        live,
-        extended_key: None,
-    }))
+    Ok(axum::Json(GatewayGrant { live }))
 }
 
 #[cfg(test)]
@@ -167,9 +147,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_banned_guests_key_is_refused_and_an_expired_one_is_only_invalid() {
+    fn a_banned_guests_key_is_refused_and_a_malformed_one_is_only_invalid() {
         assert_eq!(key_problem(TokenError::Denied).status, 403);
-        assert_eq!(key_problem(TokenError::Expired).status, 401);
+        assert_eq!(key_problem(TokenError::Malformed).status, 401);
     }
 
     #[test]

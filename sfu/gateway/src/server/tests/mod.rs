@@ -43,8 +43,13 @@ async fn report_frames(mut source: ClaimedSource, stop: CancellationToken, event
     events.send(RelayEvent::Ended).await.unwrap();
 }
 
+/// A stream key for `room`, whose signature starts with `verdict`.
+fn stream_key(room: &str, verdict: &str) -> String {
+    format!("rr1.{room}.ann.17.99.{verdict:-<43}")
+}
+
 async fn check_key(body: String) -> (StatusCode, &'static str) {
-    if body.contains("key=ann.valid") {
+    if body.contains("key=ann.17.99.valid") {
         (StatusCode::OK, r#"{"live": false}"#)
     } else {
         (StatusCode::UNAUTHORIZED, "{}")
@@ -80,7 +85,7 @@ impl TestGateway {
     }
 
     async fn start_stream(&mut self, room: &str) -> TestEncoder {
-        let encoder = publish(self.address, &format!("{room}?key=ann.valid")).await.unwrap();
+        let encoder = publish(self.address, stream_key(room, "valid")).await.unwrap();
         assert_eq!(self.next_event().await, RelayEvent::Started);
         encoder
     }
@@ -98,15 +103,15 @@ impl TestGateway {
     }
 }
 
-async fn publish(gateway: SocketAddr, name: &str) -> io::Result<TestEncoder> {
-    TestEncoder::connect(gateway).await?.publish(name).await
+async fn publish(gateway: SocketAddr, name: String) -> io::Result<TestEncoder> {
+    TestEncoder::connect(gateway).await?.publish(&name).await
 }
 
 /// The flood ends with a valid request, which only a gateway that parses all of it would admit.
 async fn flood(gateway: SocketAddr, messages: usize) -> io::Result<TestEncoder> {
     let mut client = TestEncoder::connect(gateway).await?;
     client.send_empty_messages(messages).await?;
-    client.publish("flood?key=ann.valid").await
+    client.publish(&stream_key("flood", "valid")).await
 }
 
 /// The gateway has a single thread here.
@@ -129,7 +134,9 @@ async fn a_flood_of_empty_messages_is_cut_off_and_costs_a_stream_no_frame() {
 async fn one_of_eight_simultaneous_reconnects_takes_over() {
     let mut gateway = TestGateway::start(1, None).await;
     let mut old = gateway.start_stream("lamp").await;
-    let reconnects: JoinSet<_> = (0..8).map(|_| publish(gateway.address, "lamp?key=ann.valid")).collect();
+    let reconnects: JoinSet<_> = (0..8)
+        .map(|_| publish(gateway.address, stream_key("lamp", "valid")))
+        .collect();
     let encoders = reconnects.join_all().await;
     assert!(encoders.iter().all(Result::is_ok));
     old.wait_for_disconnect().await;
@@ -148,8 +155,8 @@ async fn a_refused_encoder_learns_why_and_replaces_no_stream() {
     let mut gateway = TestGateway::start(1, None).await;
     let mut healthy = gateway.start_stream("lamp").await;
     for (name, reason) in [
-        ("lamp?key=ann.wrong", "code 401"),
-        ("vase?key=ann.valid", "limit of 1 streams"),
+        (stream_key("lamp", "wrong"), "code 401"),
+        (stream_key("vase", "valid"), "limit of 1 streams"),
     ] {
         let response = publish(gateway.address, name).await.err().unwrap().to_string();
         assert!(response.contains(reason), "{response:?}");
