@@ -28,8 +28,10 @@ async fn wait_for_status_warnings(node: &Node, wanted: impl Fn(&str) -> bool) {
 fn documented_variables_that_are_not_settings_are_accepted() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let stdout = |command: &mut Command| String::from_utf8(command.output().unwrap().stdout).unwrap();
-    let pattern = ["grep", "-ohE", "RUSHROOM_[A-Z0-9_]+", "--", "*.md", "Makefile"];
-    let documented = stdout(Command::new("git").current_dir(root).args(pattern))
+    let pattern = ["grep", "-ohE", "RUSHROOM_[A-Z0-9_]+"];
+    // The changelog also names the removed variables.
+    let files = ["--", "*.md", "Makefile", ":!CHANGELOG.md"];
+    let documented = stdout(Command::new("git").current_dir(root).args(pattern).args(files))
         + &stdout(Command::new(RUSHROOM).args(["admin", "--help"]));
     let settings = stdout(Command::new(RUSHROOM).args(["config", "doc"]));
     let words = documented.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');

@@ -136,6 +136,17 @@ async fn sighup_reloads_a_cluster_certificate_that_is_about_to_expire() {
     assert!(!ready.contains("tls.cert") && ready.contains("tls.ca"), "{ready}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_refuses_a_removed_setting_and_keeps_the_secrets() {
+    let cluster = Cluster::single_node(&format!("[tls]\n{NO_POLLING}")).await;
+    let keys = get(&cluster, "/.well-known/jwks.json").await;
+    cluster.edit_config(0, SECRET, NEW_SECRET);
+    cluster.edit_config(0, NO_POLLING, "look_ms = 3600000");
+    let log = reload(&cluster).await;
+    assert!(log.contains("tls.look_ms") && log.contains("CHANGELOG.md"), "{log}");
+    assert_eq!(get(&cluster, "/.well-known/jwks.json").await, keys);
+}
+
 #[tokio::test]
 async fn sighup_does_not_stop_a_node_that_is_still_reading_its_config() {
     let dir = tempfile::tempdir().unwrap();
