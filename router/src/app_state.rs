@@ -191,6 +191,7 @@ pub(crate) struct Services {
 
 fn commerce(
     options: &Options,
+    orders: commerce::Options,
     ports: &Ports,
     push: &Arc<PushService>,
     mailer: Option<Arc<SiteMailer>>,
@@ -205,7 +206,7 @@ fn commerce(
         suspension_strikes: options.bidders.suspension_strikes,
         access_token_ttl_ms: options.access_token_ttl_ms,
         public_url: options.public_url.clone(),
-        ..options.orders.clone()
+        ..orders
     };
     let ports = commerce::ports::Ports {
         cluster,
@@ -243,7 +244,7 @@ fn shard_router(options: &Options, ports: &Ports, deadline: Duration) -> ShardRo
 }
 
 impl Services {
-    fn new(options: Options, ports: &Ports) -> Services {
+    fn new(options: Options, orders: commerce::Options, ports: &Ports) -> Services {
         let options = Arc::new(options);
         let uptime = Uptime::start();
         let deadline = Duration::from_millis(options.deadline_ms);
@@ -263,6 +264,7 @@ impl Services {
         let audit = AuditLog::new(cluster.clone(), deadline);
         let commerce_service = Arc::new(commerce(
             &options,
+            orders,
             ports,
             &push,
             mailer.clone(),
@@ -452,8 +454,8 @@ fn socket_state(
 pub(crate) struct AppState(Arc<Features>);
 
 impl AppState {
-    pub(crate) fn new(options: Options, ports: Ports) -> AppState {
-        let services = Services::new(options, &ports);
+    pub(crate) fn new(options: Options, orders: commerce::Options, ports: Ports) -> AppState {
+        let services = Services::new(options, orders, &ports);
         let social = wire!(Social from services(options, routes, limits, audit, accounts, commerce);
             images: Default::default(), live_sellers: Default::default());
         let history = history_state(&services, &ports);

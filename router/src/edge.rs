@@ -48,9 +48,9 @@ pub struct Edge {
 impl Edge {
     /// Creates an edge. No task starts until it is served.
     #[must_use]
-    pub fn new(options: Options, ports: Ports) -> Edge {
+    pub fn new(options: Options, orders: commerce::Options, ports: Ports) -> Edge {
         Edge {
-            state: AppState::new(options, ports),
+            state: AppState::new(options, orders, ports),
         }
     }
 

@@ -161,7 +161,6 @@ pub(super) fn edge_options(config: &Config) -> Result<router::Options> {
         // A guest's token is their only access to their orders, so it lasts as long as a session.
         token_ttl_ms: config.auth_session_days * 86_400_000,
         session_ttl_ms: config.auth_session_days * 86_400_000,
-        orders: order_options(config),
         bidders: router::BidderPolicy {
             min_level: config.bidders_min_level,
             new_bidder_limits: config.bidders_new_limits.0.clone(),

@@ -7,7 +7,7 @@ use super::RunningNode;
 use super::cluster::open_membership;
 use super::consensus_runtime;
 use super::grpc_server::{self, PeerServices};
-use super::options::{banned_words, edge_options, grpc_limits, media_options, webhooks};
+use super::options::{banned_words, edge_options, grpc_limits, media_options, order_options, webhooks};
 use super::payment_provider::ProviderClient;
 use super::services::{OptionalServices, scratch_dir};
 use admission::Controller;
@@ -125,7 +125,8 @@ pub(super) async fn build(
     };
     let peer_media = parts.peer_media(&recordings);
     grpc_server::add_common_services(&mut routes, parts.shards.me, status, peer_media, parts.media.as_ref());
-    let edge = Edge::new(edge_options(config)?, parts.ports(&membership, recordings, admin));
+    let ports = parts.ports(&membership, recordings, admin);
+    let edge = Edge::new(edge_options(config)?, order_options(config), ports);
     grpc_server::add_media_files_service(&mut routes, media_backup.clone());
     grpc_server::add_renewal_service(&mut routes, certificates, membership.map());
     parts.attach_edge(&edge, &membership, events, &mut routes, &mut tasks);

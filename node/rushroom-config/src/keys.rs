@@ -26,6 +26,10 @@ fn edge() -> router_core::options::Options {
     router_core::options::Options::default()
 }
 
+fn orders() -> commerce_core::options::Options {
+    commerce_core::options::Options::default()
+}
+
 fn balances() -> commerce_core::balance_policy::BalancePolicy {
     commerce_core::balance_policy::BalancePolicy::default()
 }
@@ -211,7 +215,7 @@ keys! {
     archive_cache_bytes: u64 = "archive.cache_bytes", archive::EMBEDDED_CACHE_BYTES, "bytes", "Page cache of the embedded archive.";
     archive_cql_cache_bytes: u64 = "archive.cql_cache_bytes", archive::CQL_CACHE_BYTES, "bytes", "Memory for cached search results when archive.url is set.";
     items_free_bytes: u64 = "items.free_bytes", "4294967296", "bytes", "Minimum free space on a local item media disk. Uploads that would go below it are rejected.";
-    items_quota_bytes: u64 = "items.quota_bytes", edge().orders.upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. 0: no quota.";
+    items_quota_bytes: u64 = "items.quota_bytes", orders().upload_quota_bytes, "bytes", "Maximum total size of the images and videos that one seller may upload in 30 days. 0: no quota.";
     items_url: String = "items.url", "", "", "Base URL of a CDN that serves item images and videos, with the nodes as its origin. Requires items.store. Empty: the nodes serve them.";
     items_signed_url_hours: u32 = "items.signed_url_hours", edge().signed_url_hours, "h", "Minimum lifetime of item media URLs. They expire after at most twice as long. 0: they never expire.";
     items_store: String = "items.store", "", "", "Storage for item images and videos, shared by all nodes: s3://BUCKET/PREFIX (credentials from AWS_* variables) or file:///DIRECTORY. Empty: `items` in each node's node.dir.";
@@ -255,8 +259,8 @@ keys! {
     payments_stripe_payout_countries: String = "payments.stripe_payout_countries", "", "", "Comma-separated countries in which sellers can be paid with Stripe, such as US,CA. Empty: those to which Stripe transfers from the account's country by default.";
     payments_stripe_requests_per_s: u32 = "payments.stripe_requests_per_s", "0", "requests/s", "The Stripe account's rate limit, which all nodes share. 0 uses Stripe's default: 100 with a live key, and 25 with a test key. One endpoint gets a quarter of it, or 25 if that is more.";
     payments_stripe_site: String = "payments.stripe_site", "", "", "Marks this site's objects at Stripe, so that several sites can share an account. It must be identical on all nodes and never change, so set it to the old auth.url when the site moves. Empty: auth.url.";
-    payments_payout_delay_days: u64 = "payments.payout_delay_days", edge().orders.payout_delay_ms / DAY_MS, "days", "Time that a payout waits after a delivery that only the seller has confirmed, from 1 to 60. It should be identical on all nodes.";
-    payments_new_seller_delay_days: u64 = "payments.new_seller_delay_days", edge().orders.new_seller_delay_ms / DAY_MS, "days", "Time that a new seller's card payout waits after a delivery, even if the buyer confirms it, from 0 to 60. A seller is new until 30 days after their first paid-out delivery. It should be identical on all nodes.";
+    payments_payout_delay_days: u64 = "payments.payout_delay_days", orders().payout_delay_ms / DAY_MS, "days", "Time that a payout waits after a delivery that only the seller has confirmed, from 1 to 60. It should be identical on all nodes.";
+    payments_new_seller_delay_days: u64 = "payments.new_seller_delay_days", orders().new_seller_delay_ms / DAY_MS, "days", "Time that a new seller's card payout waits after a delivery, even if the buyer confirms it, from 0 to 60. A seller is new until 30 days after their first paid-out delivery. It should be identical on all nodes.";
     payments_availability_days: u64 = "payments.availability_days", balances().availability_ms / DAY_MS, "days", "Time from a lot's delivery until its earnings join the seller's balance, from 0 to 60. A lot keeps the value at which it started. It should be identical on all nodes.";
     payments_reserve_bps: u32 = "payments.reserve_bps", balances().reserve_bps, "basis points", "The share of each lot's earnings that the rolling reserve keeps, in hundredths of a percent, from 0 to 10000. A lot keeps the value at which it started. It should be identical on all nodes.";
     payments_reserve_days: u64 = "payments.reserve_days", balances().reserve_ms / DAY_MS, "days", "Time for which the rolling reserve keeps that share, from 0 to 365. With Stripe, it is shortened to fit Stripe's holding period. A lot keeps the value at which it started. It should be identical on all nodes.";
@@ -291,16 +295,16 @@ keys! {
     payments_portone_site: String = "payments.portone.site", "", "", "Marks this site's payments at PortOne, so that several sites can share a store. It must be identical on all nodes and never change, so set it to the old auth.url when the site moves. Empty: auth.url.";
     payments_portone_url: String = "payments.portone.url", portone_client::API_URL, "", "Base URL of PortOne's API. Another URL, such as a simulator's, works only in test mode.";
     payments_portone_browser_sdk_url: String = "payments.portone.browser_sdk_url", portone_client::BROWSER_SDK_URL, "", "URL of PortOne's browser SDK, which only the payment page loads. Another URL works only in test mode.";
-    orders_ship_days: u64 = "orders.ship_days", edge().orders.ship_within_ms / DAY_MS, "days", "Time after payment from which a buyer may cancel an unshipped lot for a refund, from 1 to 90. The site's ship_days setting overrides it. It should be identical on all nodes.";
-    orders_complete_days: u64 = "orders.complete_days", edge().orders.complete_after_ms / DAY_MS, "days", "Time after shipping at which a lot counts as delivered, from 1 to 90. An unshipped lot that the provider was paid for is refunded this long after orders.ship_days. It should be identical on all nodes.";
-    orders_address_days: u64 = "orders.address_days", edge().orders.address_retention_ms / DAY_MS, "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
-    orders_payment_hours: u64 = "orders.payment_hours", edge().orders.payment_period_ms / HOUR_MS, "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
-    orders_commission_bps: u32 = "orders.commission_bps", edge().orders.commission_bps, "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000, unless the site's settings have one. A lot keeps the rate at which it started. It should be identical on all nodes.";
+    orders_ship_days: u64 = "orders.ship_days", orders().ship_within_ms / DAY_MS, "days", "Time after payment from which a buyer may cancel an unshipped lot for a refund, from 1 to 90. The site's ship_days setting overrides it. It should be identical on all nodes.";
+    orders_complete_days: u64 = "orders.complete_days", orders().complete_after_ms / DAY_MS, "days", "Time after shipping at which a lot counts as delivered, from 1 to 90. An unshipped lot that the provider was paid for is refunded this long after orders.ship_days. It should be identical on all nodes.";
+    orders_address_days: u64 = "orders.address_days", orders().address_retention_ms / DAY_MS, "days", "Time after checkout at which an order's shipping address, payment note and tracking number are erased, from 1 to 3650.";
+    orders_payment_hours: u64 = "orders.payment_hours", orders().payment_period_ms / HOUR_MS, "hours", "Time that a buyer has to pay, from 1 to 720. An unpaid lot is then cancelled. It should be identical on all nodes.";
+    orders_commission_bps: u32 = "orders.commission_bps", orders().commission_bps, "basis points", "The operator's share of each price, in hundredths of a percent, at most 5000, unless the site's settings have one. A lot keeps the rate at which it started. It should be identical on all nodes.";
     bidders_min_level: BidderLevel = "bidders.min_level", edge().bidders.min_level, "", "The weakest bidder level that a seller may choose: `anyone`, `account`, `address` (accounts with a saved address) or `card` (also a saved card). Above `anyone`, it also applies to new lots that name no level. It should be identical on all nodes.";
     bidders_new_limits: CurrencyAmounts = "bidders.new_limits", "KRW=1000000,USD=100000,EUR=100000,GBP=100000,JPY=150000", "minor units", "The highest bid of a guest or a new account on a lot with a bidder level, as comma-separated CURRENCY=AMOUNT. A lot's limit is fixed when it is listed, and also covers the sum of the bidder's open bids and unpaid wins. Other currencies have no limit.";
     bidders_paid_orders: u32 = "bidders.paid_orders", edge().bidders.paid_orders, "orders", "Paid orders after which an account without strikes is exempt from bidders.new_limits, at most 50.";
     bidders_suspension_strikes: u32 = "bidders.suspension_strikes", edge().bidders.suspension_strikes, "strikes", "Strikes for unpaid wins at which a bidder is suspended from lots with a bidder level, at most 50. 0: never.";
-    bidders_strike_days: u64 = "bidders.strike_days", edge().orders.strike_lifetime_ms / DAY_MS, "days", "Time after which a strike for an unpaid win expires, from 1 to 3650.";
+    bidders_strike_days: u64 = "bidders.strike_days", orders().strike_lifetime_ms / DAY_MS, "days", "Time after which a strike for an unpaid win expires, from 1 to 3650.";
     webhooks_endpoints: String = "webhooks.endpoints" [Sensitive], "", "", "Comma-separated receivers of auction and order events, each a URL followed by one or more space-separated whsec_ secrets. It must be identical on all nodes.";
     webhooks_retry_ms: u64 = "webhooks.retry_ms", router_core::webhook_endpoint::WebhookConfig::default().retry_ms, "ms", "Delay before the first retry of a webhook delivery. The later delays are multiples of it, and by default add up to about three days.";
     admin_http: bool = "admin.http", edge().admin, "", "Enables /api/v1/admin/* for operator tokens.";

@@ -117,6 +117,7 @@ pub fn install(node: u64) -> Result<Exporter> {
     describe();
     // The `sfu` crate initializes its series when the media plane starts.
     admission::metrics::initialize();
+    commerce_core::metrics::initialize();
     raft_store::metrics::initialize();
     router_core::metrics::initialize();
     ShardTraffic::register().add(0, 0);

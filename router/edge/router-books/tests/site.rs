@@ -6,7 +6,7 @@ use reqwest::Method;
 use router::{Ports, payments::Direct, ports::Records as _};
 use router_testkit::{
     fake::Fake,
-    harness::{TestEdge, TestUser, options, send_json},
+    harness::{SiteOptions, TestEdge, TestUser, options, send_json},
     shop::address,
     site::Site,
 };
@@ -33,7 +33,8 @@ impl Deref for Books {
 }
 
 impl Books {
-    pub(crate) async fn with(mut options: router::Options, wire: impl FnOnce(Ports) -> Ports) -> Books {
+    pub(crate) async fn with(options: impl Into<SiteOptions>, wire: impl FnOnce(Ports) -> Ports) -> Books {
+        let mut options = options.into();
         options.orders.commission_bps = 1_000;
         let fake = Fake::new();
         fake.run_jobs();

@@ -3,8 +3,6 @@
 use metrics::{Counter, Histogram, counter, gauge, histogram};
 use std::{sync::LazyLock, time::Duration};
 
-pub use commerce_core::metrics::TABLE as COMMERCE_TABLE;
-
 pub use metric_table::DamageKind;
 
 metric_table::declare! {
@@ -71,7 +69,6 @@ static ADMISSION_WAITS: LazyLock<Histogram> = LazyLock::new(|| histogram!(ADMISS
 
 /// Exports series at zero, so that an alert on a counter's increase catches the first increment. Called once by `node`.
 pub fn initialize() {
-    commerce_core::metrics::initialize();
     counter!(CONNECTIONS, "fate" => "turned_away").increment(0);
     for outcome in ["accepted", "busy", "timeout", "unavailable"] {
         counter!(BIDS, "outcome" => outcome).increment(0);

@@ -76,8 +76,6 @@ pub struct Options {
     pub mail: Option<MailOptions>,
     /// Intervals of the background tasks.
     pub intervals: TaskIntervals,
-    /// Deadlines, commission and retention of orders.
-    pub orders: commerce_core::options::Options,
     /// Who may bid, and how much.
     pub bidders: BidderPolicy,
     /// Lifetime of a registered user's access token.
@@ -222,7 +220,6 @@ impl Default for Options {
             push: PushOptions::default(),
             mail: None,
             intervals: TaskIntervals::default(),
-            orders: commerce_core::options::Options::default(),
             bidders: BidderPolicy::default(),
             access_token_ttl_ms: 10 * 60_000,
             session_ttl_ms: 30 * 86_400_000,

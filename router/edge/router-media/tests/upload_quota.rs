@@ -4,22 +4,22 @@ use futures_util::future::join_all;
 use media_store::{MediaStore, VIDEO_BYTES_MAX};
 use object_store::{memory::InMemory, path::Path};
 use reqwest::Method;
-use router::{Options, Ports};
+use router::Ports;
 use router_testkit::{
     fake::Fake,
-    harness::{TestEdge, TestUser, options, send_json},
+    harness::{SiteOptions, TestEdge, TestUser, options, send_json, site_options},
 };
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-fn quota_of(bytes: u64) -> Options {
-    let mut options = options();
+fn quota_of(bytes: u64) -> SiteOptions {
+    let mut options = site_options();
     options.orders.upload_quota_bytes = bytes;
     options
 }
 
 /// An edge, and a seller with the draft `tea`.
-async fn start(fake: Fake, options: Options) -> (TestEdge, TestUser) {
+async fn start(fake: Fake, options: SiteOptions) -> (TestEdge, TestUser) {
     let media_store = Some(MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true));
     let edge = TestEdge::over(fake, options, |ports| Ports { media_store, ..ports }).await;
     let seller = edge.guest("seller").await;

@@ -2,9 +2,8 @@
 
 use auction::Rights;
 use reqwest::Method;
-use router::Options;
 use router_testkit::{
-    harness::{item, options, send_json},
+    harness::{item, send_json, site_options},
     shop::{STREET, Shop, address},
 };
 use serde_json::json;
@@ -13,13 +12,8 @@ const DAY_MS: u64 = 86_400_000;
 
 #[tokio::test]
 async fn shipping_and_commission_are_frozen_when_a_lot_starts() {
-    let options = Options {
-        orders: router::OrderOptions {
-            commission_bps: 1_000,
-            ..Default::default()
-        },
-        ..options()
-    };
+    let mut options = site_options();
+    options.orders.commission_bps = 1_000;
     let shop = Shop::with(options).await;
     let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
     shop.edge.live(seller, "jar").await;

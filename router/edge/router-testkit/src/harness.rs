@@ -8,7 +8,7 @@ use crate::{
 use auction::{Id, Rights};
 use futures_util::{SinkExt, StreamExt};
 use reqwest::{Method, StatusCode};
-use router::{Edge, Options, Ports, Secret, payments::Payments, ports::Records as _};
+use router::{Edge, Options, OrderOptions, Ports, Secret, payments::Payments, ports::Records as _};
 use serde_json::{Value, json};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use testkit::timing;
@@ -45,27 +45,45 @@ pub fn options() -> Options {
     }
 }
 
+/// The options of an edge, and those of its orders.
+pub struct SiteOptions {
+    pub edge: Options,
+    pub orders: OrderOptions,
+}
+
+impl From<Options> for SiteOptions {
+    fn from(edge: Options) -> SiteOptions {
+        let orders = OrderOptions::default();
+        SiteOptions { edge, orders }
+    }
+}
+
+/// [`options`], with the default options of orders.
+pub fn site_options() -> SiteOptions {
+    options().into()
+}
+
 impl TestEdge {
     pub async fn new() -> TestEdge {
         TestEdge::with(options()).await
     }
 
-    pub async fn with(options: Options) -> TestEdge {
+    pub async fn with(options: impl Into<SiteOptions>) -> TestEdge {
         TestEdge::with_ports(options, |ports| ports).await
     }
 
     /// Uses custom ports.
-    pub async fn with_ports(options: Options, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
+    pub async fn with_ports(options: impl Into<SiteOptions>, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
         TestEdge::over(Fake::new(), options, wire).await
     }
 
     /// An edge of an existing cluster, with this payment provider.
-    pub async fn with_payments(fake: Fake, options: Options, payments: Arc<dyn Payments>) -> TestEdge {
+    pub async fn with_payments(fake: Fake, options: impl Into<SiteOptions>, payments: Arc<dyn Payments>) -> TestEdge {
         Box::pin(TestEdge::over(fake, options, |ports| Ports { payments, ..ports })).await
     }
 
     /// An edge of an existing cluster. It shares nothing else with the cluster's other edges.
-    pub async fn over(fake: Fake, options: Options, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
+    pub async fn over(fake: Fake, options: impl Into<SiteOptions>, wire: impl FnOnce(Ports) -> Ports) -> TestEdge {
         let port = Arc::new(fake.clone());
         let recordings = FakeRecordings::default();
         let ports = Ports {
@@ -90,7 +108,8 @@ impl TestEdge {
             recordings: Arc::new(recordings.clone()),
             admin: port,
         };
-        let edge = Edge::new(options, wire(ports));
+        let SiteOptions { edge, orders } = options.into();
+        let edge = Edge::new(edge, orders, wire(ports));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let serving = edge.clone();

@@ -1,7 +1,10 @@
 //! An edge that a test can kill.
 
-use crate::{fake::Fake, harness::TestEdge};
-use router::{Options, payments::Payments};
+use crate::{
+    fake::Fake,
+    harness::{SiteOptions, TestEdge},
+};
+use router::payments::Payments;
 use std::{sync::Arc, thread};
 use tokio::{runtime, sync::oneshot, task::spawn_blocking};
 
@@ -12,7 +15,7 @@ pub struct KillableNode {
 }
 
 impl KillableNode {
-    pub async fn start(cluster: Fake, options: Options, payments: Arc<dyn Payments>) -> (TestEdge, KillableNode) {
+    pub async fn start(cluster: Fake, options: SiteOptions, payments: Arc<dyn Payments>) -> (TestEdge, KillableNode) {
         let (alive, killed) = oneshot::channel();
         let (started, edge) = oneshot::channel();
         let thread = thread::spawn(move || {

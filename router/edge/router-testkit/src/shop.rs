@@ -5,12 +5,12 @@ use crate::{
         Fake,
         archives::{NodeArchives, seen},
     },
-    harness::{TestEdge, TestUser, item, options},
+    harness::{SiteOptions, TestEdge, TestUser, item, options},
 };
 use archive::{Archive, AuctionState, OrderRow, Phase, project};
 use auction::Rights;
 use reqwest::Method;
-use router::{Options, Ports, WebhookConfig, payments::Direct, ports::Records as _};
+use router::{Ports, WebhookConfig, payments::Direct, ports::Records as _};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -47,11 +47,11 @@ impl Shop {
         Shop::with(options()).await
     }
 
-    pub async fn with(options: Options) -> Shop {
+    pub async fn with(options: impl Into<SiteOptions>) -> Shop {
         Shop::over(Fake::new(), options, WebhookConfig::default()).await
     }
 
-    pub async fn over(fake: Fake, options: Options, webhooks: WebhookConfig) -> Shop {
+    pub async fn over(fake: Fake, options: impl Into<SiteOptions>, webhooks: WebhookConfig) -> Shop {
         let dir = tempfile::tempdir().unwrap();
         let archive = Archive::embedded(dir.path()).unwrap();
         let wire = |ports| Ports {

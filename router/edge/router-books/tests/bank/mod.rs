@@ -15,7 +15,7 @@ use commerce::{balance_policy::BalancePolicy, options::BankFileOptions};
 use reqwest::Method;
 use router::{Ports, payments::Direct};
 use router_testkit::{
-    harness::{TestUser, options},
+    harness::{TestUser, site_options},
     shop::address,
 };
 use serde_json::json;
@@ -28,8 +28,8 @@ async fn bank_site() -> Books {
 }
 
 async fn bank_site_with(wire: impl FnOnce(Ports) -> Ports) -> Books {
-    let mut options = options();
-    options.admin = true;
+    let mut options = site_options();
+    options.edge.admin = true;
     options.orders.bank_files = Some(BankFileOptions::default());
     options.orders.balance_policy = Some(BalancePolicy {
         availability_ms: 0,

@@ -3,11 +3,11 @@
 use super::{column, deliver};
 use auction::Rights;
 use reqwest::Method;
-use router_testkit::{harness::options, shop::Shop};
+use router_testkit::{harness::site_options, shop::Shop};
 use serde_json::{Value, json};
 
 async fn shop(commission_bps: u32) -> Shop {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.commission_bps = commission_bps;
     let shop = Shop::with(options).await.with_registered_seller();
     shop.save_seller_settings().await;
@@ -100,7 +100,7 @@ async fn operators_are_told_once_when_a_queue_stops_being_empty() {
 
 #[tokio::test]
 async fn a_large_credit_waits_for_an_approval() {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.balance_policy = Some(commerce::balance_policy::BalancePolicy::default());
     let shop = Shop::with(options).await.with_registered_seller();
     let operator = shop.staff(Rights::OPERATOR);

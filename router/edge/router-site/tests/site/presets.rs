@@ -118,7 +118,7 @@ async fn each_sections_own_endpoint_accepts_every_preset() {
 
 #[tokio::test]
 async fn the_checklist_asks_for_a_commission_and_accepts_zero() {
-    let mut options = router_testkit::harness::options();
+    let mut options = router_testkit::harness::site_options();
     options.orders.commission_bps = 0;
     let shop = Shop::with(options).await;
     assert_eq!(step(&shop, "commission").await["status"], "missing");

@@ -21,7 +21,7 @@ use reqwest::Method;
 use router::{WebhookConfig, WebhookEndpoint};
 use router_testkit::{
     fake::Fake,
-    harness::{TestUser, options, send_json},
+    harness::{TestUser, send_json, site_options},
     shop::address,
 };
 use serde_json::{Value, json};
@@ -198,7 +198,7 @@ async fn site_of(state: &SharedState) -> CardSite {
 }
 
 async fn site_with_webhooks(state: &SharedState, webhooks: WebhookConfig) -> CardSite {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.balance_policy = Some(immediate_policy());
     let site = CardSite::with_webhooks(Fake::new(), options, webhooks, |client| {
         Arc::new(Acquirer {

@@ -16,7 +16,7 @@ mod tax_table;
 
 use super::site::CardSite;
 use commerce::balance_policy::BalancePolicy;
-use router_testkit::{fake::Fake, harness::options};
+use router_testkit::{fake::Fake, harness::site_options};
 use serde_json::Value;
 use std::path::Path;
 
@@ -37,14 +37,14 @@ async fn site_with(policy: BalancePolicy) -> CardSite {
 
 /// The same, but the operator's balance has only what buyers pay.
 async fn unfunded_site_with(policy: BalancePolicy) -> CardSite {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.balance_policy = Some(policy);
     establish(CardSite::over(Fake::new(), options).await).await
 }
 
 /// A site with the immediate policy, whose users can export their accounts.
 async fn site_with_archive(dir: &Path) -> CardSite {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.balance_policy = Some(immediate_policy());
     establish(CardSite::with_archive(options, dir).await).await.funded()
 }

@@ -6,7 +6,7 @@ use fake_stripe::Card;
 use reqwest::Method;
 use router_testkit::{
     fake::Fake,
-    harness::{TestUser, item, options},
+    harness::{TestUser, item, site_options},
     shop::jeju_address,
 };
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ struct Market {
 impl Market {
     /// The operator, the seller and the buyer are all in the country of `address`.
     async fn open(preset: &str, currency: &'static str, address: Value) -> Market {
-        let mut options = options();
+        let mut options = site_options();
         options.orders.balance_policy = Some(immediate_policy());
         let site = CardSite::over(Fake::new(), options).await;
         // The processor keeps its fee after a refund.
@@ -179,7 +179,7 @@ async fn an_eu_return_refunds_shipping_and_the_vat_on_the_commission() {
 
 /// A site whose Stripe account is in this country.
 async fn site_in(country: &str) -> CardSite {
-    let mut options = options();
+    let mut options = site_options();
     options.orders.balance_policy = Some(commerce::balance_policy::BalancePolicy::default());
     let mut client = None;
     let keep = |stripe: stripe_client::Stripe| {

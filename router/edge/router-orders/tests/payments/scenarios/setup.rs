@@ -4,8 +4,7 @@ use super::{portone::PortOneProcessor, processor::Processor, stripe::StripeProce
 use crate::payments::balance::immediate_policy;
 use auction::Currency;
 use commerce::{balance_policy::CurrencyLimits, options::BankFileOptions};
-use router::Options;
-use router_testkit::harness::options;
+use router_testkit::harness::{SiteOptions, site_options};
 use std::sync::Arc;
 
 const KRW: Currency = Currency(*b"KRW");
@@ -95,10 +94,10 @@ impl Setup {
         }
     }
 
-    pub(super) fn options(self) -> Options {
+    pub(super) fn options(self) -> SiteOptions {
         let mut policy = immediate_policy();
         *policy.limits_mut(KRW) = self.limits;
-        let mut options = options();
+        let mut options = site_options();
         options.orders.commission_bps = 1_000;
         options.orders.balance_policy = Some(policy);
         options.orders.bank_files = self.has_bank_files.then(BankFileOptions::default);

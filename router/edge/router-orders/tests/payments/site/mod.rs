@@ -12,10 +12,10 @@ use fake_stripe::{
     API_VERSION, BookedCharge, Card, DisputeStatus, FakeStripe, Faults, SECRET_KEY, SignedWebhook, WEBHOOK_SECRET,
 };
 use reqwest::Method;
-use router::{Options, Ports, WebhookConfig};
+use router::{Ports, WebhookConfig};
 use router_testkit::{
     fake::{Fake, archives::NodeArchives},
-    harness::{TestEdge, TestUser, options, send_json},
+    harness::{SiteOptions, TestEdge, TestUser, options, send_json},
     shop::address,
     site::FEE_DELAY_MS,
 };
@@ -77,14 +77,14 @@ impl CardSite {
         (site, ann)
     }
 
-    pub(super) async fn over(fake: Fake, options: Options) -> CardSite {
+    pub(super) async fn over(fake: Fake, options: impl Into<SiteOptions>) -> CardSite {
         CardSite::with_provider(fake, options, |client| Arc::new(client)).await
     }
 
     /// The site's provider is made from a client of the stand-in.
     pub(super) async fn with_provider(
         fake: Fake,
-        options: Options,
+        options: impl Into<SiteOptions>,
         provider: impl FnOnce(Stripe) -> Arc<dyn Payments>,
     ) -> CardSite {
         CardSite::with_webhooks(fake, options, WebhookConfig::default(), provider).await
@@ -92,7 +92,7 @@ impl CardSite {
 
     pub(super) async fn with_webhooks(
         fake: Fake,
-        options: Options,
+        options: impl Into<SiteOptions>,
         webhooks: WebhookConfig,
         provider: impl FnOnce(Stripe) -> Arc<dyn Payments>,
     ) -> CardSite {
@@ -100,7 +100,7 @@ impl CardSite {
     }
 
     /// An account's export needs an archive.
-    pub(super) async fn with_archive(options: Options, dir: &Path) -> CardSite {
+    pub(super) async fn with_archive(options: impl Into<SiteOptions>, dir: &Path) -> CardSite {
         let archive = Archive::embedded(dir).unwrap();
         let wire = |ports| Ports {
             archive: Some(archive.clone()),
@@ -112,13 +112,14 @@ impl CardSite {
 
     async fn with_ports(
         fake: Fake,
-        mut options: Options,
+        options: impl Into<SiteOptions>,
         wire: impl FnOnce(Ports) -> Ports,
         provider: impl FnOnce(Stripe) -> Arc<dyn Payments>,
     ) -> CardSite {
         let stripe = FakeStripe::start(fake_stripe::Options::default()).await.unwrap();
         let (gate, url) = Gate::before(stripe.url()).await;
         let payments = provider(connect_to_stripe(url));
+        let mut options = options.into();
         options.orders.commission_bps = 1_000;
         fake.run_jobs();
         let edge = TestEdge::over(fake, options, |ports| wire(Ports { payments, ..ports })).await;

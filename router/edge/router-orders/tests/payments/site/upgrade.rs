@@ -3,10 +3,9 @@
 use super::{CardSite, Gate, Site, connect_to_stripe};
 use commerce::balance_policy::BalancePolicy;
 use fake_stripe::FakeStripe;
-use router::Options;
 use router_testkit::{
     fake::Fake,
-    harness::{TestEdge, options},
+    harness::{SiteOptions, TestEdge, site_options},
     killable::KillableNode,
 };
 use std::{ops::Deref, sync::Arc};
@@ -26,8 +25,8 @@ impl Deref for OldSite {
     }
 }
 
-fn options_with(policy: Option<BalancePolicy>) -> Options {
-    let mut options = options();
+fn options_with(policy: Option<BalancePolicy>) -> SiteOptions {
+    let mut options = site_options();
     options.orders.commission_bps = 1_000;
     options.orders.balance_policy = policy;
     options
