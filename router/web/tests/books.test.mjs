@@ -176,9 +176,10 @@ async function readStatements({ seller, operator }, stripe) {
   await stripe.perform({ action: 'bank_payout', currency: 'usd', amount: 100 });
   const { balance_transfers: batches, balance } = await stripe.books();
   const transferId = batches[0].id;
-  await seller.page.goto(url('/sales?tab=statement'));
+  await seller.page.goto(url('/sales?tab=earnings'));
   await seller.page.waitForSelector('[data-list=earnings][aria-pressed=true]');
   assert.equal(await figure(seller.page, 'month-summary', 'closing'), -20);
+  await seller.page.click(b.at('statement-entries'));
   await seller.page.waitForSelector(`[data-event=credit_payout]:has-text("${transferId}")`);
   assert.ok((await downloadWorkbook(seller.page)).includes(transferId));
   await lookTwice(seller.page, 'statement');

@@ -72,7 +72,7 @@ test('the delay that is shown is the delay since the picture was drawn', { timeo
   await seller.page.addInitScript(writeDownDrawings);
   const told = [];
   viewer.page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
-    if (typeof payload === 'string' && payload.includes('"seen"')) told.push(JSON.parse(payload).legs);
+    if (typeof payload === 'string' && payload.includes('"latency"')) told.push(JSON.parse(payload).legs);
   }));
   const auction = await act.create(cluster, seller, { title: 'Moon jar', seconds: 60 });
   await act.onAir(seller);

@@ -92,6 +92,7 @@ test('a visitor wins a lot in the demo, and follows the sale to its payout', { t
   await order.reload();
   await order.waitForSelector(`${b.at('payout')}[data-status=paid]`, { timeout: LOT_MS });
   await page.reload();
+  await page.click(b.at('statement-entries'));
   await page.waitForSelector('[data-event=credit_payout]');
   await b.shot(page, 'readme-seller', { fullPage: true });
   await page.goto(consoleUrl());

@@ -211,7 +211,7 @@ for (const [lang, width, height, lost, offered] of [
     await seller.page.waitForSelector(`${b.at('console')}[data-phase=draft]`);
     const again = new URL(seller.page.url()).pathname.split('/').at(-1);
     const now = await stage.cluster.api(act.node(stage.cluster, 1), `/api/v1/auctions/${again}`, { headers: await act.asSeller(seller) });
-    assert.deepEqual([now.again_of, now.title, now.start_price, now.buy_now], [fan.id, 'Fan', 10_000, 90_000]);
+    assert.deepEqual([now.relist_of, now.title, now.start_price, now.buy_now], [fan.id, 'Fan', 10_000, 90_000]);
     await seller.page.goto(`${base}/a/${again}`);
     await act.details(seller);
     await seller.page.waitForSelector(`${b.at('earlier-auction')}[href="/a/${fan.id}"]`);

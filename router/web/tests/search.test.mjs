@@ -91,7 +91,7 @@ test('a search that has found nothing yet goes on by itself, and one that gets n
   const empty = { items: [], next: Buffer.from('9999999999999:z').toString('base64url') };
   let asked = 0;
   await page.route(/v1\/search\?.*q=lantern/, (route) => ((asked += 1) > 2 ? route.continue() : route.fulfill({ json: empty })));
-  await page.goto(`${home}/?q=lantern`);
+  await page.goto(`${home}/search?q=lantern`);
   await page.waitForSelector(`${b.at('found')}[data-count="1"]`);
   assert.equal(asked, 3);
 

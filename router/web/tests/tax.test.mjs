@@ -91,7 +91,8 @@ async function readDocuments({ page }, year) {
     ({ pathname }) => pathname === '/api/v1/invoices',
     (route) => route.fulfill({ json: { items: [INVOICE], next: null } }),
   );
-  await page.goto(url('/sales?tab=tax'));
+  await page.goto(url('/sales?tab=earnings'));
+  await page.click(b.at('tax-documents'));
   await page.selectOption('[name=year]', year);
   await page.waitForSelector(`${b.at('seller-report')} td:has-text("22,000")`);
   await page.click(`${b.at('invoices')} [aria-expanded]`);

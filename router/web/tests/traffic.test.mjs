@@ -18,7 +18,7 @@ function record(page) {
   const traffic = { requests: [], sockets: 0, sent: [], events: new EventEmitter() };
   page.on('request', (request) => {
     const { pathname } = new URL(request.url());
-    if (/^\/(api|goods|item-media)\//.test(pathname)) traffic.requests.push(pathname);
+    if (/^\/(api|item-media)\//.test(pathname)) traffic.requests.push(pathname);
   });
   page.on('websocket', (socket) => {
     traffic.sockets += 1;
@@ -155,7 +155,7 @@ test('the home page makes no request per card', { timeout: 120_000 }, async () =
   await page.waitForSelector(`a[href="/a/${auction.id}"]`);
   await page.waitForResponse('**/api/v1/home');
   // The demo's cards have photos. The list names their files, so the page need not look up a cover.
-  const lookups = traffic.requests.filter((path) => !/^\/goods\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
+  const lookups = traffic.requests.filter((path) => !/^\/item-media\/[^/]+\/[0-9a-f]{32}\/w\d+\.webp$/.test(path));
   assert.deepEqual([new Set(lookups), traffic.sockets], [new Set(['/api/v1/home', '/api/v1/site']), 0]);
   assert.deepEqual(errors, []);
   await context.close();

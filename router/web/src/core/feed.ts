@@ -43,8 +43,8 @@ export interface Feed {
   readonly viewers: number;
   /** From the latest `counts`. A change to false means a removal, whose event may arrive later. */
   readonly reportedReserveMet?: boolean;
-  /** People who came so far, an estimate. */
-  readonly came?: number;
+  /** An estimate of everyone who has visited. */
+  readonly uniqueViewers?: number;
   /** What all viewers felt so far. */
   readonly felt?: Felt;
   /** A join was sent and not yet answered: what comes meanwhile can't be placed. */
@@ -153,7 +153,7 @@ export function reduce(feed: Feed, message: ServerMessage): Step {
       return same({
         ...feed,
         joining: true,
-        auction: { ...feed.auction, price: message.price, least: message.least, leader: message.leader ?? null, ends_at: message.ends_at ?? null, seq: message.seq },
+        auction: { ...feed.auction, price: message.price, min_next_bid: message.least, leader: message.leader ?? null, ends_at: message.ends_at ?? null, seq: message.seq },
       });
     case 'counts':
       // The edge's report may be older than the snapshot, so a met reserve stays met unless a bid was removed.
@@ -161,7 +161,7 @@ export function reduce(feed: Feed, message: ServerMessage): Step {
         ...feed,
         viewers: message.viewers,
         ...(message.reserve_met != null && { reportedReserveMet: message.reserve_met }),
-        ...(message.came != null && { came: message.came }),
+        ...(message.unique_viewers != null && { uniqueViewers: message.unique_viewers }),
         ...(message.reserve_met != null && feed.auction && { auction: { ...feed.auction, reserve_met: (feed.auction.reserve_met && !feed.reportedReserveMet && !feed.events.some(({ ty }) => ty === 'remove')) || message.reserve_met } }),
       });
     case 'felt': {
@@ -232,7 +232,7 @@ function onState(feed: Feed, state: Extract<ServerMessage, { t: 'state' }>, even
   const next: Feed = {
     ...feed,
     offset: state.seq,
-    auction: { ...auction, seq: state.seq, price: state.price, least: state.least, leader: state.leader ?? null, ends_at: state.ends_at ?? null, bids: state.bids ?? auction.bids },
+    auction: { ...auction, seq: state.seq, price: state.price, min_next_bid: state.least, leader: state.leader ?? null, ends_at: state.ends_at ?? null, bids: state.bids ?? auction.bids },
     events: [...feed.events, ...fresh].slice(-EVENTS_KEPT),
     ...(lines.length > 0 && { chat: [...feed.chat, ...lines].slice(-CHAT_KEPT) }),
   };
@@ -267,11 +267,11 @@ export function applyEvent(auction: Auction, event: AuctionEvent): Auction {
   switch (event.ty) {
     case 'open': {
       const next: Auction = { ...base, phase: 'live', left_ms: null };
-      return { ...next, least: leastNext(next) };
+      return { ...next, min_next_bid: leastNext(next) };
     }
     case 'bid': {
       const next: Auction = { ...base, bids: auction.bids + 1 };
-      return { ...next, least: leastNext(next) };
+      return { ...next, min_next_bid: leastNext(next) };
     }
     case 'pause':
       // Rules pause without anybody; whoever else isn't the seller is an operator, and only operators resume it then.
@@ -285,11 +285,11 @@ export function applyEvent(auction: Auction, event: AuctionEvent): Auction {
       return { ...base, stream: event.node != null && event.stream != null ? { node: event.node, id: event.stream } : null };
     case 'raise':
       // It may have met the reserve.
-      return { ...base, least: leastNext(base) };
+      return { ...base, min_next_bid: leastNext(base) };
     case 'remove':
       return {
         ...base,
-        least: leastNext(base.leader ? base : { ...base, bids: 0 }),
+        min_next_bid: leastNext(base.leader ? base : { ...base, bids: 0 }),
         ...(base.phase === 'paused' && { left_ms: (auction.left_ms ?? 0) + (event.dms ?? 0) }),
       };
     case 'resume':

@@ -10,8 +10,8 @@ export type Auction = Schemas['Auction'];
 export type AuctionCard = Schemas['AuctionCard'];
 export type Phase = Auction['phase'];
 export type Outcome = NonNullable<Auction['outcome']>;
-export type Rush = Schemas['RushBody'];
-export type SoftClose = Schemas['SoftCloseBody'];
+export type Rush = Schemas['Rush'];
+export type SoftClose = Schemas['SoftClose'];
 export type AuctionEvent = Schemas['Event'];
 export type Verdict = Schemas['Verdict'];
 /** Some are the page's own: nobody answered. */
@@ -34,14 +34,14 @@ export type Feeling = (typeof FEELINGS)[number];
 export type Felt = Record<Feeling, number>;
 
 export type User = Schemas['User'];
-export type House = Schemas['House'];
+export type House = Schemas['ChatSettings'];
 /** A picture or a film of an item. */
-export type Good = Schemas['Good'];
+export type Good = Schemas['ItemMedia'];
 /** The work that makes one fit to be shown. */
 export type Job = Schemas['Job'];
 export type Bidder = Schemas['Bidder'];
 export type Order = Schemas['Order'];
-export type Mine = Schemas['Mine'];
+export type Mine = Schemas['MyAuction'];
 export type Account = Schemas['Account'];
 
 /** What the server sends over the WebSocket. */

@@ -70,7 +70,7 @@ export const addIdentity = (proof: string) => ask('post', '/api/v1/me/identities
 export const dropIdentity = (id: string) => ask('delete', '/api/v1/me/identities/{id}', { at: { id }, hat: 'bidder' });
 /** By which key this cluster's nodes write to browsers. */
 export const pushKey = async () => (await ask('get', '/api/v1/push', {})).key;
-export const hearAway = (key: string, to: NonNullable<Body<paths['/api/v1/me/push']['put']>['to']> | null) => ask('put', '/api/v1/me/push', { body: { key, to }, hat: 'bidder' });
+export const hearAway = (key: string, to: NonNullable<Body<paths['/api/v1/me/push']['put']>['to']> | null) => ask('put', '/api/v1/me/push', { body: { refresh_token: key, to }, hat: 'bidder' });
 export const takeHandle = (handle: string | null) => ask('put', '/api/v1/me/handle', { body: { handle }, hat: 'bidder' });
 export const findHandle = (id: string) => ask('get', '/api/v1/handles/{id}', { at: { id } });
 /** For operators. */

@@ -117,6 +117,6 @@ export class DelayMeter {
 
   #tell(legs: Record<string, number>): void {
     const rounded = Object.fromEntries(Object.entries(legs).map(([leg, ms]) => [leg, Math.round(ms * 10) / 10]));
-    if (this.connection.isGreeted) this.connection.send({ t: 'seen', legs: rounded });
+    if (this.connection.isGreeted) this.connection.send({ t: 'latency', legs: rounded });
   }
 }

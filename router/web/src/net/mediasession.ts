@@ -81,7 +81,7 @@ export class MediaSession {
   /** Tells the node how many rows of the picture are shown: where the seller sends several sizes, no larger one than that comes. False: the node lacks the session. */
   async shows(rows: number): Promise<boolean> {
     if (!this.#where || this.isOver) return false;
-    const body = JSON.stringify({ rows });
+    const body = JSON.stringify({ max_height: rows });
     const response = await fetch(`${this.#where}/layer`, { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body, signal: this.#abort.signal });
     return response.ok;
   }

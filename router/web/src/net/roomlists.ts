@@ -14,9 +14,9 @@ export async function findRoomEntries(seller: string): Promise<SellerLists> {
   for (const { id } of [...shows.slice(0, ROOMS_PER_KIND), ...items.slice(0, ROOMS_PER_KIND)]) {
     const bidders = (await listBidders(id, 'seller').catch(ignoreNotFound)) ?? [];
     const chat = await chatRules(id, 'seller').catch(ignoreNotFound);
-    found.barred.push(...bidders.filter(({ standing }) => standing === 'barred').map(({ who }) => who));
+    found.barred.push(...bidders.filter(({ status }) => status === 'barred').map(({ who }) => who));
     found.words.push(...(chat?.words ?? []));
-    found.moderators.push(...(chat?.hosts ?? []));
+    found.moderators.push(...(chat?.moderators ?? []));
   }
   return found;
 }

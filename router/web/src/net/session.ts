@@ -17,7 +17,7 @@ import { elsewhere, origin } from './origins';
 
 export type { Hat };
 export interface Session { token: string; user: User; expires_at_ms: number }
-/** `key`: gets the next token. Without a token yet: somebody has just come back from a provider. */
+/** `key`: the refresh token, under the name that browsers have stored. Without a token yet: somebody has just come back from a provider. */
 interface Account extends Session { key: string }
 
 const ACCOUNT = 'rushroom.account';
@@ -139,9 +139,10 @@ export async function renew(isOutdated = false): Promise<void> {
       hold(held, false);
       return;
     }
-    const response = await post('/api/v1/auth/refresh', { key: held.key }).catch(() => undefined);
+    const response = await post('/api/v1/auth/refresh', { refresh_token: held.key }).catch(() => undefined);
     if (response?.ok) {
-      hold(fresh((await response.json()) as Account));
+      const { refresh_token, ...next } = (await response.json()) as Session & { refresh_token: string };
+      hold(fresh({ ...next, key: refresh_token }));
     } else if (response && [401, 403, 404].includes(response.status)) {
       hold(undefined);
       failed.value = response.status === 403 ? 'blocked' : 'ended';
@@ -203,7 +204,7 @@ export async function signOut(hat: Hat, everywhere = false): Promise<void> {
   keep(SIGNED_OUT, true);
   hold(undefined);
   // Where nobody hears it, the session ends by itself, and nobody has its key any more.
-  await post('/api/v1/auth/sign-out', { key: held.key, everywhere }).catch(() => undefined);
+  await post('/api/v1/auth/sign-out', { refresh_token: held.key, everywhere }).catch(() => undefined);
 }
 
 /** An account's token that is over, or soon will be, is renewed before it is used. */

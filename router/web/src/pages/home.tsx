@@ -1,6 +1,6 @@
 /** The home page: a wall of shows by category. It polls, because joining rooms would count its visitors as viewers. */
 import type { VNode } from 'preact';
-import { useLayoutEffect, useRef } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import { isOnAir } from '../core/home';
 import { lang, t } from '../i18n';
 import { searchShows } from '../net/discovery';
@@ -11,7 +11,7 @@ import { useTitle } from '../state/chrome';
 import { home, type Listing, refreshHome } from '../state/home';
 import { summary } from '../state/mine';
 import { usePolling } from '../state/polling';
-import { navigate, query } from '../state/navigation';
+import { query } from '../state/navigation';
 import { CardSection, showCards, SkeletonCards } from '../ui/cards';
 import { FeaturedShow } from '../ui/home/featured';
 import { OWN_SCHEDULE_PATH, OwnSchedule, Schedule, SCHEDULE_PATH } from '../ui/home/schedule';
@@ -24,10 +24,6 @@ const CATEGORY_POLL_MS = 10_000;
 
 export default function Home(): VNode {
   useTitle(t('home.title'));
-  useLayoutEffect(() => {
-    // Release 0.1.0 linked to searches as `/?q=…`.
-    if (/[?&](q|state|min|max|days)=/.test(query.value)) navigate(`/search${query.value}`, { replace: true });
-  }, []);
   const { path, content } = viewOf(new URLSearchParams(query.value));
   const { headline } = site.value;
   return (

@@ -12,7 +12,7 @@ import { UnreadSummary } from '../ui/inbox/summary';
 import { OwnIdentity } from '../ui/identity/lazyown';
 import { SheetDownloads } from '../ui/kit/downloads';
 import { SkeletonRows, WarningBanner } from '../ui/kit/states';
-import { currentTab, namedTab, Tabs } from '../ui/kit/tabs';
+import { currentTab, Tabs } from '../ui/kit/tabs';
 import { UnreadOrders } from '../ui/orders/aftersale/unread';
 import { OrderList } from '../ui/orders/list';
 import { SignInFirst } from '../ui/orders/parts';
@@ -31,7 +31,7 @@ export default function Sales(): VNode {
   const me = users.seller.value?.id;
   const identityRules = site.value.identity?.sellers;
   const tabs = identityRules ? TABS : BASIC_TABS;
-  const shown = namedTab() === 'statement' || namedTab() === 'tax' ? 'earnings' : currentTab(tabs);
+  const shown = currentTab(tabs);
   return (
     <div class="list-page sales-page">
       <div class="panel-head">

@@ -47,7 +47,7 @@ function NewListing(): VNode {
   }, []);
   const draft = useListingDraft(original?.id ?? 'new', DEFAULT_DURATION_MS, original && formOf(original));
   const create = async (body: Body) => {
-    const { id } = await createAuction({ ...body, ...(original && { again_of: original.id }) });
+    const { id } = await createAuction({ ...body, ...(original && { relist_of: original.id }) });
     rememberCurrency(body.currency);
     void startUploads(id, draft.files);
     draft.reset();

@@ -43,7 +43,7 @@ export function Admission({ room, auction, children }: { room: Room; auction: Au
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const mine = bidders?.find((bidder) => bidder.who === room.me.value?.id);
   if (!auction.approval) return <>{children}</>;
-  if (mine?.standing === 'admitted') {
+  if (mine?.status === 'admitted') {
     const limit = mine.up_to != null && t('admission.upTo', { amount: formatMoney(mine.up_to, auction.currency, locale.value) });
     return <>{limit && <p class="hint" data-testid="limit">{limit}</p>}{children}</>;
   }
@@ -52,8 +52,8 @@ export function Admission({ room, auction, children }: { room: Room; auction: Au
     askIn(auction.id).then(setBidders, (caught) => setProblem(problemOf(caught)));
   };
   return (
-    <div class="admission" data-testid="admission" data-standing={mine?.standing ?? 'none'}>
-      <p role="status">{t(mine === undefined ? 'admission.needed' : mine.standing === 'asked' ? 'admission.asked' : 'admission.barred')}</p>
+    <div class="admission" data-testid="admission" data-standing={mine?.status ?? 'none'}>
+      <p role="status">{t(mine === undefined ? 'admission.needed' : mine.status === 'asked' ? 'admission.asked' : 'admission.barred')}</p>
       {mine === undefined && <button type="button" class="button" onClick={ask}>{t('admission.ask')}</button>}
       {problem && <p class="field-error" role="alert">{reason(problem.code, problem)}</p>}
     </div>
@@ -63,7 +63,7 @@ export function Admission({ room, auction, children }: { room: Room; auction: Au
 /** How many bidders are waiting for the seller's approval. */
 export function useRequestCount(auction: Auction | undefined): number {
   const [bidders] = useBidders(auction?.id ?? '', 'seller', auction?.approval === true && auction.phase !== 'closed');
-  return bidders?.filter(({ standing }) => standing === 'asked').length ?? 0;
+  return bidders?.filter(({ status }) => status === 'asked').length ?? 0;
 }
 
 /** An auction, or a show, which has bans but no approvals. */
@@ -77,8 +77,8 @@ export function Bidders({ auction, seller }: { auction: BidderScope; seller?: st
   const say = (who: string, standing: Standing) => {
     setProblem(undefined);
     const carryOver = async () => {
-      const status = 'standing' in standing ? standing.standing : undefined;
-      const lifts = status === 'none' && bidders?.some((bidder) => bidder.who === who && bidder.standing === 'barred');
+      const status = 'status' in standing ? standing.status : undefined;
+      const lifts = status === 'none' && bidders?.some((bidder) => bidder.who === who && bidder.status === 'barred');
       if (seller === undefined || (status !== 'barred' && !lifts)) return;
       const { changeInAllRooms } = await import('./carryover');
       await changeInAllRooms(seller, { list: 'barred', value: who, listed: status === 'barred' }, 'seller');
@@ -98,14 +98,14 @@ export function Bidders({ auction, seller }: { auction: BidderScope; seller?: st
 function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; say: (who: string, standing: Standing) => void }) {
   const [text, setText] = useState('');
   const [bad, setBad] = useState(false);
-  const { who, standing, up_to: upTo } = bidder;
+  const { who, status: standing, up_to: upTo } = bidder;
   const name = personName(who, undefined);
   const over = auction.phase === 'closed';
   const admit = (event: Event) => {
     event.preventDefault();
     const limit = text.trim() === '' ? undefined : parseMoney(text, auction.currency);
     setBad(limit?.ok === false);
-    if (limit === undefined || limit.ok) say(who, { standing: 'admitted', ...(limit?.ok && { up_to: limit.minor }) });
+    if (limit === undefined || limit.ok) say(who, { status: 'admitted', ...(limit?.ok && { up_to: limit.minor }) });
   };
   return (
     <li data-who={who} data-standing={standing}>
@@ -115,10 +115,10 @@ function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; s
           <label class="quiet" for={`limit-${who}`}>{t('admission.limitOf', { name })}</label>
           <input id={`limit-${who}`} class="money" inputMode="decimal" autocomplete="off" placeholder={t('admission.limit')} value={text} aria-invalid={bad} onInput={(e) => setText(e.currentTarget.value)} />
           <GuardedButton meaning={standing} type="submit" class="button small">{t(standing === 'asked' ? 'admission.let' : 'admission.change')}</GuardedButton>
-          <GuardedButton meaning={standing} class="button small ghost-danger" onClick={() => say(who, { standing: 'barred' })}>{t('admission.bar')}</GuardedButton>
+          <GuardedButton meaning={standing} class="button small ghost-danger" onClick={() => say(who, { status: 'barred' })}>{t('admission.bar')}</GuardedButton>
         </form>
       )}
-      {!over && standing === 'barred' && <GuardedButton class="link" onClick={() => say(who, { standing: 'none' })}>{t('admission.forgive')}</GuardedButton>}
+      {!over && standing === 'barred' && <GuardedButton class="link" onClick={() => say(who, { status: 'none' })}>{t('admission.forgive')}</GuardedButton>}
     </li>
   );
 }

@@ -30,13 +30,14 @@ async function carryOver(room: Channel, change: ListChange): Promise<boolean> {
   const seller = room.seller.peek();
   const me = room.me.peek()?.id;
   if (seller === undefined || me === undefined) return false;
-  const isAllowed = me === seller || (change.list === 'words' && room.feed.peek().house?.hosts.includes(me) === true);
+  const isAllowed =
+    me === seller || (change.list === 'words' && room.feed.peek().house?.moderators.includes(me) === true);
   return isAllowed && (await changeInAllRooms(seller, change, room.hat));
 }
 
 /** The room comes first, because its ban does not need the seller's shard. */
 export async function ban(room: Channel, who: string): Promise<void> {
-  const inRoom = setBidderStatus(room.id, who, { standing: 'barred' });
+  const inRoom = setBidderStatus(room.id, who, { status: 'barred' });
   // The room refuses if it has closed, its list is full or staff have banned the user. The seller's list still applies.
   await Promise.allSettled([inRoom]);
   if (!(await carryOver(room, { list: 'barred', value: who, listed: true }))) await inRoom;
@@ -45,10 +46,12 @@ export async function ban(room: Channel, who: string): Promise<void> {
 /** Blocks or unblocks a word, and returns the room's settings. */
 export async function setWord(room: Channel, word: string, listed: boolean): Promise<ChatSettings> {
   const isDone = await carryOver(room, { list: 'words', value: word, listed });
-  return isDone ? chatRules(room.id, room.hat) : moderateChat(room.id, { kind: 'word', word, is: listed }, room.hat);
+  return isDone
+    ? chatRules(room.id, room.hat)
+    : moderateChat(room.id, { kind: 'ban_word', word, is: listed }, room.hat);
 }
 
 export async function setModerator(room: Channel, who: string, listed: boolean): Promise<void> {
   const isDone = await carryOver(room, { list: 'moderators', value: who, listed });
-  if (!isDone) await moderateChat(room.id, { kind: 'host', who, is: listed }, room.hat);
+  if (!isDone) await moderateChat(room.id, { kind: 'moderator', who, is: listed }, room.hat);
 }

@@ -43,7 +43,7 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
   /** A wipe discards the pages that were loaded from the archive. */
   const [wipes, setWipes] = useState(0);
   const canBan = me !== undefined && (me.id === room.seller.value || isModerator.value);
-  const canModerate = canBan || (me !== undefined && house?.hosts.includes(me.id) === true);
+  const canModerate = canBan || (me !== undefined && house?.moderators.includes(me.id) === true);
   const lines = overlay ? overlayLines(chat) : chat;
   const scrolledTo = useRef({ top: 0, height: 0 });
   const scrollToEnd = () => {
@@ -77,7 +77,7 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
           {lines.map((line) => (line.bid ? <BidLine key={`${line.id}/${line.cseq}`} bid={line.bid} currency={line.currency ?? ''} me={me?.id} /> : (
             <Fragment key={lineKey(line)}>
               {chatBreaks.includes(lineKey(line)) && <li class="chat-note">{t('room.chatBreak')}</li>}
-              <li class={line.loud ? 'loud' : ''}>
+              <li class={line.announcement ? 'loud' : ''}>
                 <Message room={room} from={line.from} name={line.name || t('person.member')} text={line.text} />
                 {canModerate && <LineMenu name={line.name} onClick={() => select(line)} />}
               </li>
@@ -101,7 +101,7 @@ function LineMenu({ name, onClick }: { name: string; onClick: () => void }): VNo
 
 function Message({ room, from, name, text }: { room: Channel; from: string; name: string; text: string }): VNode {
   const isSeller = from === room.seller.value;
-  const isHost = room.feed.value.house?.hosts.includes(from);
+  const isHost = room.feed.value.house?.moderators.includes(from);
   // Guests may take any name, so a shared one carries the same suffix as in the bid history.
   const suffix = isSeller ? '' : tailIfAmbiguous(from, name);
   return (
@@ -180,7 +180,7 @@ function Archive({ room, minLines, onOpen, onSelect }: { room: Channel; minLines
   const [next, setNext] = useState<string | null | undefined>(undefined);
   const { deleted, redacted } = room.feed.value;
   useEffect(() => setLines((before) => redact(before, redacted)), [redacted]);
-  useEffect(() => setLines((before) => before.filter((line) => line.gone_by != null || !deleted?.includes(lineKey(line)))), [deleted]);
+  useEffect(() => setLines((before) => before.filter((line) => line.deleted_by != null || !deleted?.includes(lineKey(line)))), [deleted]);
   const loadMore = async () => {
     const known = new Set([...room.feed.value.chat, ...lines].map(lineKey));
     let cursor = next ?? undefined;
@@ -201,9 +201,9 @@ function Archive({ room, minLines, onOpen, onSelect }: { room: Channel; minLines
       {lines.length > 0 && (
         <ol data-testid="chat-past">
           {lines.map((line) => (
-            <li key={lineKey(line)} class={line.gone_by == null ? '' : 'gone'} title={when(line.at_ms)}>
+            <li key={lineKey(line)} class={line.deleted_by == null ? '' : 'gone'} title={when(line.at_ms)}>
               <Message room={room} from={line.from} name={line.name || t('person.member')} text={line.text} />
-              {onSelect && (line.gone_by == null || (isModerator.value && line.text !== '')) && <LineMenu name={line.name} onClick={() => onSelect(line)} />}
+              {onSelect && (line.deleted_by == null || (isModerator.value && line.text !== '')) && <LineMenu name={line.name} onClick={() => onSelect(line)} />}
             </li>
           ))}
         </ol>

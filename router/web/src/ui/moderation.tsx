@@ -70,7 +70,7 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
   const apply = (next: House) => {
     setRules(next);
     void findNames(
-      (next.quiet ?? []).map(({ who }) => who),
+      (next.muted ?? []).map(({ who }) => who),
       listNames,
     );
   };
@@ -79,7 +79,7 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
   // The `house` frame omits blocked words and muted users, so each change is fetched.
   useEffect(() => void chatRules(room.id, room.hat).then(apply, () => undefined), [room, house]);
   const slowS = house?.slow_s ?? 0;
-  const [words, muted] = [rules?.words ?? [], rules?.quiet ?? []];
+  const [words, muted] = [rules?.words ?? [], rules?.muted ?? []];
   return (
     <Dialog title={t('chat.settings')} onClose={onClose}>
       <div class="field">
@@ -151,7 +151,7 @@ export function ChatSettings({ room, onClose }: { room: Channel; onClose: () => 
                   type="button"
                   class="chip"
                   aria-label={t('chat.speak', values)}
-                  onClick={() => moderate({ kind: 'quiet', who, minutes: 0 })}
+                  onClick={() => moderate({ kind: 'mute', who, minutes: 0 })}
                 >
                   {t('chat.silencedUntil', values)}
                   <Close />
@@ -183,7 +183,7 @@ export function LineActions({ room, line, canBan, onWiped, onClose }: LineAction
   const wipe = () => run(wipeMessage(room.id, line).then(onWiped).then(onClose));
   const { chat_epoch, cseq, from, name, text } = line;
   const isOther = from !== room.me.value?.id && from !== room.seller.value;
-  const isModerator = room.feed.value.house?.hosts.includes(from) ?? false;
+  const isModerator = room.feed.value.house?.moderators.includes(from) ?? false;
   const removeAll = () => removeMessages(room.id, line, room.hat);
   // The sanction comes first, so that the user cannot post after the removal.
   const sanction = (request: Promise<unknown>) => run((removes ? request.then(removeAll) : request).then(onClose));
@@ -221,7 +221,7 @@ export function LineActions({ room, line, canBan, onWiped, onClose }: LineAction
           <GuardedButton
             class="button soft"
             data-order="quiet"
-            onClick={() => sanction(orderChat(room.id, { kind: 'quiet', who: from, minutes: MUTE_MINUTES }, room.hat))}
+            onClick={() => sanction(orderChat(room.id, { kind: 'mute', who: from, minutes: MUTE_MINUTES }, room.hat))}
           >
             {t('chat.quiet', { min: MUTE_MINUTES })}
           </GuardedButton>

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { answer, type Bids, due, latest, maximum, noBids, pending, place, reconnected, RESEND_MS, restore, save } from '../bids';
 import type { Problem, Verdict } from '../types';
 
-const verdict = (ok: boolean, code?: string): Verdict => ({ ok, ...(code && { code }), seq: 2, price: 5, least: 6, phase: 'live', ct: 1, h: '', dup: false });
+const verdict = (ok: boolean, code?: string): Verdict => ({ ok, ...(code && { code }), seq: 2, price: 5, min_next_bid: 6, phase: 'live', ct: 1, h: '', dup: false });
 const problem = (code: string): Problem => ({ code, title: code, status: 409 });
 const placed = (): Bids => place(noBids, 'id1', 500, 0).bids;
 

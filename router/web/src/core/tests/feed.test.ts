@@ -5,7 +5,7 @@ import type { Auction, AuctionEvent, ServerMessage } from '../types';
 const auction = (over: Partial<Auction> = {}): Auction => ({
   id: 'a1', version: 1, seller: 'guest-sun-0001', title: 'Vase', description: '', currency: 'KRW', start_price: 10_000,
   increments: [[0, 1_000], [50_000, 5_000]], duration_ms: 60_000, guests: true, pause_without_stream: false, approval: false, frozen: false, rules: 3, phase: 'live',
-  seq: 1, price: 10_000, least: 10_000, leader: null, bids: 0, ends_at: 60_000, ct: 0, h: '00', shard: 3, ...over,
+  seq: 1, price: 10_000, min_next_bid: 10_000, leader: null, bids: 0, ends_at: 60_000, ct: 0, h: '00', shard: 3, ...over,
 });
 const event = (seq: number, over: Partial<AuctionEvent> = {}): AuctionEvent => ({
   seq, ty: 'bid', ct: seq * 10, ends_at: 60_000, price: 10_000 + seq * 1_000, leader: 'b', actor: 'b', h: `h${seq}`, ...over,
@@ -51,7 +51,7 @@ describe('feed', () => {
   it('folds events that follow one another', () => {
     const { feed, effects } = run([snap(1), ev(2, { price: 10_000 }), ev(3, { price: 12_000, ends_at: 50_000 })]);
     expect(feed.offset).toBe(3);
-    expect(feed.auction).toMatchObject({ price: 12_000, least: 13_000, bids: 2, ends_at: 50_000, leader: 'b', seq: 3 });
+    expect(feed.auction).toMatchObject({ price: 12_000, min_next_bid: 13_000, bids: 2, ends_at: 50_000, leader: 'b', seq: 3 });
     expect(effects.map((e) => e.do)).toEqual(['show', 'show']);
   });
 
@@ -151,12 +151,12 @@ describe('feed', () => {
 
 describe('what an event makes of an auction', () => {
   it.each<[string, Partial<Auction>, Partial<AuctionEvent>, Partial<Auction>]>([
-    ['open', { phase: 'draft' }, { ty: 'open', price: 10_000, leader: null }, { phase: 'live', least: 10_000, leader: null }],
-    ['the first bid', {}, { price: 10_000 }, { bids: 1, least: 11_000 }],
-    ['a bid on the next rung', { bids: 3 }, { price: 50_000 }, { bids: 4, least: 55_000 }],
-    ['a raise', { bids: 3, least: 14_000 }, { ty: 'raise', price: 13_000 }, { bids: 3, least: 14_000 }],
-    ['a removal', { bids: 2 }, { ty: 'remove', price: 12_000 }, { price: 12_000, least: 13_000 }],
-    ['the removal of the only bid', { bids: 1 }, { ty: 'remove', price: 10_000, leader: null }, { leader: null, least: 10_000 }],
+    ['open', { phase: 'draft' }, { ty: 'open', price: 10_000, leader: null }, { phase: 'live', min_next_bid: 10_000, leader: null }],
+    ['the first bid', {}, { price: 10_000 }, { bids: 1, min_next_bid: 11_000 }],
+    ['a bid on the next rung', { bids: 3 }, { price: 50_000 }, { bids: 4, min_next_bid: 55_000 }],
+    ['a raise', { bids: 3, min_next_bid: 14_000 }, { ty: 'raise', price: 13_000 }, { bids: 3, min_next_bid: 14_000 }],
+    ['a removal', { bids: 2 }, { ty: 'remove', price: 12_000 }, { price: 12_000, min_next_bid: 13_000 }],
+    ['the removal of the only bid', { bids: 1 }, { ty: 'remove', price: 10_000, leader: null }, { leader: null, min_next_bid: 10_000 }],
     ['a removal while paused', { phase: 'paused', left_ms: 5 }, { ty: 'remove', dms: 10 }, { left_ms: 15 }],
     ['pause', {}, { ty: 'pause', left_ms: 1_234 }, { phase: 'paused', left_ms: 1_234 }],
     ['resume', { phase: 'paused', left_ms: 5 }, { ty: 'resume', ends_at: 70_000 }, { phase: 'live', left_ms: null, ends_at: 70_000 }],
@@ -179,7 +179,7 @@ describe('state mode', () => {
   it('skips bids without joining again, and resumes after them', () => {
     const { feed, effects } = run([snap(1), state([event(29), event(30, { leader: 'c' })], 29), state([event(30)], 29)]);
     expect(joins(effects)).toEqual([]);
-    expect(feed.auction).toMatchObject({ seq: 30, price: 40_000, least: 41_000, leader: 'c', bids: 29, h: 'h30' });
+    expect(feed.auction).toMatchObject({ seq: 30, price: 40_000, min_next_bid: 41_000, leader: 'c', bids: 29, h: 'h30' });
     expect(feed.events.map((e) => e.seq)).toEqual([29, 30]);
     expect(join(feed).effects).toEqual([{ do: 'join', epoch: 7, offset: 30 }]);
   });

@@ -52,7 +52,7 @@ describe('the stepper', () => {
 });
 
 describe('a pre-bid', () => {
-  const lot = { currency: 'KRW', least: 10_000, buy_now: 50_000 };
+  const lot = { currency: 'KRW', min_next_bid: 10_000, buy_now: 50_000 };
   it.each([
     ['10,000', 10_000],
     ['2만5천', 25_000],

@@ -7,7 +7,6 @@ import { site } from '../../state/branding';
 import { usePolling } from '../../state/polling';
 import { Disclosure } from '../kit/disclosure';
 import { lazy } from '../kit/lazy';
-import { namedTab } from '../kit/tabs';
 import { PayoutAccountPanel } from '../payments/payoutaccount';
 import { BalancePanel } from './balance';
 import { signedMoney } from './parts';
@@ -17,23 +16,17 @@ const TaxDocuments = lazy(async () => (await withStrings(import('../tax/own'), '
 
 const POLL_MS = 60_000;
 
-/** `?tab=statement` and `?tab=tax` put their part first, expanded. Invoices outlast the tax settings. */
 export function Earnings(): VNode {
-  const linked = namedTab();
-  const statement = <SellerStatement listsEntries={linked === 'statement'} />;
-  const taxDocuments = (
-    <Disclosure title={t('sales.taxDocuments')} testId="tax-documents" startsOpen={linked === 'tax'} isPanel>
-      <TaxDocuments />
-    </Disclosure>
-  );
   return (
     <>
-      {linked === 'statement' && statement}
-      {linked === 'tax' && taxDocuments}
       <BalancePanel renderActions={() => <NetSales />} />
       <PayoutAccountPanel />
-      {linked !== 'statement' && statement}
-      {linked !== 'tax' && site.value.has_tax && taxDocuments}
+      <SellerStatement listsEntries={false} />
+      {site.value.has_tax && (
+        <Disclosure title={t('sales.taxDocuments')} testId="tax-documents" isPanel>
+          <TaxDocuments />
+        </Disclosure>
+      )}
     </>
   );
 }

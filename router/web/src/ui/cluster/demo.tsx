@@ -17,7 +17,7 @@ const NODES_MAX = 8;
 const POLL_MS = 1_000;
 const CLOCK_TICK_MS = 50;
 /** Where each of the demo's accounts lands, by `login_hint`. */
-const LANDING_PAGES = { seller: '/sales?tab=statement', staff: '/staff?tab=orders' };
+const LANDING_PAGES = { seller: '/sales?tab=earnings', staff: '/staff?tab=orders' };
 
 /** Reports a request's outcome. A killed node may die before its response is sent. */
 function report(request: Promise<unknown>, done: string, mayDisconnect = false): void {

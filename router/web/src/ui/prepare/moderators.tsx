@@ -11,12 +11,12 @@ import { ListEditor } from './listeditor';
 /** `previous` is an earlier show, whose moderators are suggested. */
 export function Moderators({ room, previous }: { room: Channel; previous?: string | undefined }): VNode {
   const [earlier, setEarlier] = useState<string[]>([]);
-  const current = room.feed.value.house?.hosts ?? [];
+  const current = room.feed.value.house?.moderators ?? [];
   const suggested = earlier.filter((id) => !current.includes(id));
   useEffect(() => {
     if (previous)
       chatRules(previous, room.hat).then(
-        ({ hosts }) => setEarlier(hosts),
+        ({ moderators }) => setEarlier(moderators),
         () => undefined,
       );
   }, [previous, room]);

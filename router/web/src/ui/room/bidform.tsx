@@ -70,9 +70,11 @@ function useCustomBid(room: Room, auction: Auction): CustomBid {
   };
   const validate = () => {
     const problem = !parsed.ok
-      ? t(`amount.${parsed.why}`, { amount: groupDigits(plainMoney(auction.least, currency)) })
-      : parsed.minor < (max === undefined ? auction.least : max + 1)
-        ? t(max === undefined ? 'amount.low' : 'amount.lowMax', { amount: money(max ?? auction.least, currency) })
+      ? t(`amount.${parsed.why}`, { amount: groupDigits(plainMoney(auction.min_next_bid, currency)) })
+      : parsed.minor < (max === undefined ? auction.min_next_bid : max + 1)
+        ? t(max === undefined ? 'amount.low' : 'amount.lowMax', {
+            amount: money(max ?? auction.min_next_bid, currency),
+          })
         : '';
     setError(problem);
     return problem ? undefined : offer;
@@ -115,7 +117,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
   const [shownAt] = useState(() => performance.now());
   // Frozen video may never reach this lot, and a bidder who has confirmed its name must not lose time on every bid.
   const hasConfirmedLot = useRef(false);
-  const { least, buy_now: buyNow, currency } = auction;
+  const { min_next_bid: least, buy_now: buyNow, currency } = auction;
   const { isHeld, hold } = useHeldOffer((offer) => decide(offer));
   const isBusy = isHeld || room.pending.value !== undefined || room.isBehind.value;
   const isLeading = room.standing.value.is === 'leading';
@@ -222,7 +224,7 @@ function ConfirmBid({
   onYes: () => void;
   onNo: () => void;
 }): VNode {
-  const { currency, least } = auction;
+  const { currency, min_next_bid: least } = auction;
   const buyNow = buyNowAt(auction, offer.amount);
   const videoWarning = offer.isAheadOfVideo && (
     <p class="muted" data-testid="early-bid">
@@ -276,7 +278,7 @@ interface BidButtonProps extends LotProps {
 
 /** A rising price is no change of meaning, or a busy room would keep the button disabled. A jump costs at most one tap. */
 function BidButton({ room, auction, state, mode, offer, onBid }: BidButtonProps): VNode {
-  const { least } = auction;
+  const { min_next_bid: least } = auction;
   const [seenLeast, setSeenLeast] = useState(least);
   // The timer is not cancelled by the next change, so `seenLeast` trails the price even while it keeps moving.
   useEffect(() => void window.setTimeout(() => setSeenLeast(least), REACTION_MS), [least]);
@@ -334,7 +336,7 @@ function CutPreview({ room, auction, amount }: LotProps & { amount: number }): V
     return () => window.clearInterval(timer);
   }, []);
   const cutMs =
-    auction.rush && amount >= auction.least
+    auction.rush && amount >= auction.min_next_bid
       ? rushCut(auction.rush, auction.bids > 0 ? auction.price : auction.start_price, amount, room.left() ?? 0)
       : 0;
   return cutMs < CUT_SHOWN_MIN_MS ? null : (
@@ -359,7 +361,7 @@ function CustomBidPanel({
   const { currency } = auction;
   const standing = room.standing.value;
   const step = increment(auction.increments, auction.price);
-  const base = standing.max ?? auction.least;
+  const base = standing.max ?? auction.min_next_bid;
   const submit = (event: Event) => {
     event.preventDefault();
     onSubmit();

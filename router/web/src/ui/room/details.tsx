@@ -33,8 +33,8 @@ export function ItemDetails({ room, auction, terms, show, children }: ItemDetail
         <Gallery goods={room.originalMedia.value ?? room.media.value} />
         <h2>{auction.title}</h2>
         {auction.description !== '' && <p class="room-prose">{auction.description}</p>}
-        {auction.again_of != null && (
-          <a class="link" href={href({ page: 'room', id: auction.again_of })} data-testid="earlier-auction">
+        {auction.relist_of != null && (
+          <a class="link" href={href({ page: 'room', id: auction.relist_of })} data-testid="earlier-auction">
             {t('room.again')}
           </a>
         )}

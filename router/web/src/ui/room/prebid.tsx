@@ -66,7 +66,7 @@ function refusalText(problem: Problem, { new_bidder_limit: limit, currency }: Au
 }
 
 function inputError(text: string, auction: Auction): string {
-  const { currency, least, buy_now: buyNow } = auction;
+  const { currency, min_next_bid: least, buy_now: buyNow } = auction;
   const checked = checkPreBid(text, auction);
   if (checked.ok) return '';
   if (checked.why === 'buy_now') return t('prebid.belowBuyNow', { amount: money(buyNow ?? 0, currency) });
@@ -75,7 +75,7 @@ function inputError(text: string, auction: Auction): string {
 }
 
 function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
-  const { id, version, currency, least, increments } = auction;
+  const { id, version, currency, min_next_bid: least, increments } = auction;
   // An edit of the lot can discard its pre-bids.
   const {
     data: own,
@@ -200,7 +200,7 @@ interface ConfirmLargeProps {
   onNo: () => void;
 }
 
-function ConfirmLarge({ auction: { least, currency }, amount, ...answers }: ConfirmLargeProps): VNode {
+function ConfirmLarge({ auction: { min_next_bid: least, currency }, amount, ...answers }: ConfirmLargeProps): VNode {
   const times = (amount / least).toLocaleString(locale.value, { maximumFractionDigits: 1 });
   return (
     <Confirm

@@ -60,7 +60,7 @@ export function ReplayButtons({
       role="group"
       aria-label={t('replay.title')}
       data-testid="replay"
-      data-clip={clip ? (clip.whole ? 'whole' : 'part') : 'none'}
+      data-clip={clip ? (clip.complete ? 'whole' : 'part') : 'none'}
     >
       {clip && button(clip, 'sale', t('replay.sale'))}
       {parts.map((part, n) =>

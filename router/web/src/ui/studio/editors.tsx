@@ -46,7 +46,7 @@ export function ListingEditor({
   const [form, setForm] = useState(() => formOf(original));
   const save = async (body: Body) => {
     if (confirm && !(await confirm(body))) return;
-    onSaved(await editAuction(original.id, original.version, { ...body, again_of: original.again_of ?? null }));
+    onSaved(await editAuction(original.id, original.version, { ...body, relist_of: original.relist_of ?? null }));
     onClose();
   };
   return (

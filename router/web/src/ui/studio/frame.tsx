@@ -164,8 +164,8 @@ export function Stats({ items }: { items: { label: string; value: string | numbe
 
 /** Everyone who has visited. Anonymous viewers behind one address count as one visitor, so it is at least the current audience. */
 export function totalViewers(room: Room | ShowRoom): number {
-  const { viewers, came } = room.feed.value;
-  return Math.max(viewers, came ?? 0);
+  const { viewers, uniqueViewers } = room.feed.value;
+  return Math.max(viewers, uniqueViewers ?? 0);
 }
 
 export const Loading = (): VNode => (

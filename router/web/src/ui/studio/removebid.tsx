@@ -16,7 +16,7 @@ async function banAndRemove({ id, seller }: Auction, bidder: string): Promise<vo
     await removeBids(id, bidder);
   } catch (caught) {
     if (problemOf(caught).code !== 'wrong_phase') throw caught;
-    await setBidderStatus(id, bidder, { standing: 'barred' });
+    await setBidderStatus(id, bidder, { status: 'barred' });
     await removeBids(id, bidder);
   }
   await changeInAllRooms(seller, { list: 'barred', value: bidder, listed: true }, 'seller');

@@ -20,7 +20,7 @@ async function editLot({ auction: id, currency }: Lot, change: BulkChange): Prom
     const auction = await withinRateLimit(() => getAuction(id, 'seller'));
     const body = auction.currency === currency ? withChange(auction, change) : 'invalid';
     if (typeof body === 'string') return t(`studio.bulk.refused.${body}`);
-    await withinRateLimit(() => editAuction(id, auction.version, { ...body, again_of: auction.again_of ?? null }));
+    await withinRateLimit(() => editAuction(id, auction.version, { ...body, relist_of: auction.relist_of ?? null }));
     return undefined;
   } catch (caught) {
     return reason(problemOf(caught).code, problemOf(caught));
