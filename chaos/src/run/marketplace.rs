@@ -25,13 +25,9 @@ use judge::history::{OrderAction, ProxyBid, Record, Sale, ShowState};
 use reqwest::Method;
 use serde_json::json;
 use std::{sync::Arc, time::Duration};
-use tokio::{sync::watch, task::JoinSet};
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// The cluster version from which the guarantees of C20 hold.
-pub(crate) const ORDER_GUARANTEES_VERSION: u32 = 6;
-const PRE_BIDS_VERSION: u32 = 6;
-const SHOWS_VERSION: u32 = 5;
 const LOTS_PER_SHOW: usize = 3;
 const LOT_DURATION_MS: u64 = 5_000;
 const BIDDERS: usize = 3;
@@ -60,7 +56,6 @@ impl Marketplace {
         plan: &Plan,
         nodes: &[String],
         recorder: &Arc<Recorder>,
-        cluster_version: &watch::Sender<u32>,
         seed: u64,
         stop: &CancellationToken,
     ) -> Result<Marketplace> {
@@ -89,7 +84,6 @@ impl Marketplace {
                 prices: (plan.rule.start_price, plan.rule.min_inc),
                 pays_directly: plan.payments.is_none(),
                 recorder: recorder.clone(),
-                cluster_version: cluster_version.subscribe(),
             };
             tasks.spawn(host.run(rng, stop.clone()));
         }
@@ -121,7 +115,6 @@ struct ShowHost {
     prices: (u64, u64),
     pays_directly: bool,
     recorder: Arc<Recorder>,
-    cluster_version: watch::Receiver<u32>,
 }
 
 impl ShowHost {
@@ -144,12 +137,6 @@ impl ShowHost {
 
     /// Fulfils the orders of each show during the next one.
     async fn run_shows(&self, mut rng: SeededRng, stop: &CancellationToken) -> Result<Vec<FinishedParcel>> {
-        // A site on release 0.1.0 has shows only after its upgrade.
-        let mut cluster_version = self.cluster_version.clone();
-        let has_shows = async { cluster_version.wait_for(|it| *it >= SHOWS_VERSION).await.is_ok() };
-        if stop.run_until_cancelled(has_shows).await != Some(true) {
-            return Ok(Vec::new());
-        }
         self.set_shipping_rates().await?;
         let (mut finished, mut sales) = (Vec::new(), Vec::new());
         while !stop.is_cancelled() {
@@ -183,7 +170,6 @@ impl ShowHost {
             Fulfilment {
                 client: &self.orders,
                 recorder: &self.recorder,
-                cluster_version: &self.cluster_version,
                 buyer: &buyer.token,
                 seller: &self.token,
                 pays_directly: self.pays_directly,
@@ -265,8 +251,7 @@ impl ShowHost {
 
     /// Places, replaces and withdraws pre-bids on about half of the lots, one at a time so that their order is known.
     async fn pre_bid(&self, a: &str, rng: &mut SeededRng) -> Result<()> {
-        let is_supported = *self.cluster_version.borrow() >= PRE_BIDS_VERSION;
-        if !is_supported || rng.chance(50) {
+        if rng.chance(50) {
             return Ok(());
         }
         let (start_price, increment) = self.prices;
@@ -315,7 +300,7 @@ impl ShowHost {
             .map(|(bidder, rng)| self.bid(a, bidder, rng));
         try_join_all(bids).await?;
         let closed = || async {
-            Some(self.api.auction_details(a).await?)
+            Some(self.api.auction(a).await?)
                 .filter(|lot| lot.outcome.is_some())
                 .context("no close")
         };

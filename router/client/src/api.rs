@@ -7,8 +7,6 @@
 //!
 //! [`Api::pinned`] makes single attempts at one node, for a test harness that records each attempt.
 //! [`Api::with_refresh_token`] signs in with an account and refreshes its short-lived access tokens.
-//!
-//! Requests use the route and field names of release 0.1.0, which every server understands.
 
 mod auctions;
 pub mod bank;
@@ -22,23 +20,19 @@ mod session;
 mod shows;
 mod transport;
 
-pub use crate::compat::{
-    api::*,
-    show::{Lot, Show, ShowDetails},
-};
 use crate::{
     rng::SeededRng,
     wire::{Cluster, Problem},
 };
 pub use api::admin;
-pub use api::{BidderLevel, Lot as LotView, LotStatus, Show as ShowView, ShowPhase};
-pub use api::{
-    ModerationAction, ModerationList, ModerationListChange, MutedUser, Order, OrderAction, SellerModeration, Session,
-};
+pub use api::{BidderLevel, Lot, LotStatus, Show, ShowPhase};
+pub use api::{ModerationAction, ModerationList, ModerationListChange, MutedUser, Order, SellerModeration, Session};
 pub use cluster::AdminError;
 pub use lists::{MyAuction, Search, SearchResult};
 pub use moderation::ChatSettings;
+pub use orders::{OrderAction, OrderDetails, OrderParty, ShippingAddress};
 use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::Method;
 use serde::{Serialize, de::DeserializeOwned};
 pub use shows::NewShow;
@@ -318,13 +312,11 @@ fn with_query(path: &str, query: &serde_json::Value) -> String {
 
 /// Percent-encodes a query value.
 fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~,".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            out.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+        .remove(b'-')
+        .remove(b'.')
+        .remove(b'_')
+        .remove(b'~')
+        .remove(b',');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }

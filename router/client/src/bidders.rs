@@ -1,11 +1,10 @@
 //! Bidder approval: who may bid in an auction.
 
-pub use crate::compat::bidders::*;
 use serde::{Deserialize, Serialize};
 
 /// A bidder's approval status, set by the seller.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(tag = "standing", rename_all = "snake_case")]
+#[serde(tag = "status", rename_all = "snake_case")]
 pub enum BidderStatus {
     /// The bidder has requested approval.
     Asked,
@@ -28,7 +27,7 @@ pub struct Bidder {
     pub who: String,
     /// Approval status.
     #[serde(flatten)]
-    pub standing: BidderStatus,
+    pub status: BidderStatus,
 }
 
 /// The bidder statuses that the caller may see.

@@ -11,7 +11,6 @@ mod bidder;
 mod chatter;
 mod watcher;
 
-pub use crate::compat::bots::*;
 pub use bidder::{Bidder, BidderOptions, BidderReport};
 pub use chatter::{Chatter, ChatterOptions, ChatterReport};
 pub use watcher::{Watcher, WatcherReport};
@@ -32,9 +31,14 @@ impl AuctionTracker {
             SocketEvent::Snap { a, auction, .. } | SocketEvent::Changed { a, auction } if a == id => {
                 self.auction = Some(auction.as_ref().clone());
             }
-            SocketEvent::State { a, price, least, seq } if a == id => {
+            SocketEvent::State {
+                a,
+                price,
+                min_next_bid,
+                seq,
+            } if a == id => {
                 if let Some(auction) = self.auction.as_mut().filter(|auction| auction.seq < *seq) {
-                    (auction.price, auction.least, auction.seq) = (*price, *least, *seq);
+                    (auction.price, auction.min_next_bid, auction.seq) = (*price, *min_next_bid, *seq);
                 }
             }
             SocketEvent::Event { a, event, .. } if a == id => {
@@ -53,7 +57,7 @@ impl AuctionTracker {
                     }
                     _ => {}
                 }
-                auction.least = match auction.leader {
+                auction.min_next_bid = match auction.leader {
                     None => auction.start_price,
                     Some(_) => auction
                         .price
@@ -67,7 +71,7 @@ impl AuctionTracker {
     /// Applies a verdict, which can be newer than the events received so far.
     pub fn judged(&mut self, verdict: &crate::wire::Verdict) {
         if let Some(auction) = self.auction.as_mut().filter(|auction| auction.seq <= verdict.seq) {
-            (auction.seq, auction.price, auction.least) = (verdict.seq, verdict.price, verdict.least);
+            (auction.seq, auction.price, auction.min_next_bid) = (verdict.seq, verdict.price, verdict.min_next_bid);
             auction.leader = verdict.leader.clone();
             auction.phase.clone_from(&verdict.phase);
         }
@@ -81,12 +85,12 @@ impl AuctionTracker {
 }
 
 /// The published increment at `price`. Only an estimate, since the server decides the minimum bid.
-fn increment_at(increments: &[[u64; 2]], price: u64) -> u64 {
+fn increment_at(increments: &[(u64, u64)], price: u64) -> u64 {
     increments
         .iter()
         .rev()
-        .find(|row| row[0] <= price)
-        .map_or(1, |row| row[1].max(1))
+        .find(|&&(from, _)| from <= price)
+        .map_or(1, |&(_, step)| step.max(1))
 }
 
 #[cfg(test)]
@@ -127,7 +131,7 @@ mod tests {
     #[test]
     fn the_view_follows_snapshots_and_events() {
         let mut seen = AuctionTracker::default();
-        let increments = vec![[0, 10], [1_000, 50]];
+        let increments = vec![(0, 10), (1_000, 50)];
         let auction = Auction {
             seq: 1,
             start_price: 500,
@@ -136,7 +140,7 @@ mod tests {
             ..Auction::default()
         };
         // The socket event, then the expected price, minimum bid and closed flag.
-        for (notice, price, least, closed) in [
+        for (notice, price, min_next_bid, closed) in [
             (snap(auction), 500, 0, false),
             (event(2, "bid", 500), 500, 510, false),
             (event(3, "bid", 1_000), 1_000, 1_050, false),
@@ -146,8 +150,8 @@ mod tests {
             seen.take("a", &notice);
             let now = seen.auction.clone().unwrap_or_default();
             assert_eq!(
-                (now.price, now.least, seen.closed()),
-                (price, least, closed),
+                (now.price, now.min_next_bid, seen.closed()),
+                (price, min_next_bid, closed),
                 "{notice:?}"
             );
         }

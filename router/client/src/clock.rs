@@ -13,8 +13,6 @@
 //! This module reads no clock. Local time is an argument in fractional milliseconds, so tests can simulate any
 //! duration.
 
-pub use crate::compat::clock::*;
-
 /// Size of the sample window, so that a route change or one lucky sample ages out.
 const SAMPLES_MAX: usize = 16;
 /// The most that [`Countdown::time_to_bid`] subtracts for a bid's travel time.

@@ -19,7 +19,6 @@ pub mod api;
 pub mod bidders;
 pub mod bots;
 pub mod clock;
-mod compat;
 #[cfg(feature = "media")]
 pub mod media;
 mod retry_after;
@@ -29,24 +28,10 @@ pub mod tls;
 pub mod wire;
 
 pub use self::api::{
-    Api, ApiError, ApiOptions, ChatSettings, ModerationAction, MyAuction, Order, OrderAction, Role, Search,
-    SearchResult, Session,
+    Api, ApiError, ApiOptions, ChatSettings, ModerationAction, MyAuction, Order, OrderAction, OrderDetails, OrderParty,
+    Role, Search, SearchResult, Session, ShippingAddress,
 };
 pub use self::api::{Lot, LotStatus, NewShow, Show, ShowPhase};
 pub use clock::{Countdown, EdgeClock};
-#[allow(deprecated)]
-pub use compat::{
-    api::{ChatOrder, Found, House, Mine, OrderStep},
-    socket::{Notice, Notices},
-};
-#[allow(deprecated)]
-pub use dice::Dice;
 pub use rng::SeededRng;
-
-/// The name of [`rng`] in release 0.1.0.
-pub mod dice {
-    /// The name of [`SeededRng`](crate::SeededRng) in release 0.1.0.
-    #[deprecated(note = "use `SeededRng`")]
-    pub type Dice = crate::SeededRng;
-}
 pub use socket::{BidError, Position, Socket, SocketEvent, SocketEvents, SocketOptions};

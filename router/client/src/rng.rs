@@ -35,12 +35,6 @@ impl SeededRng {
         bits
     }
 
-    /// The name of [`SeededRng::next_u64`] in release 0.1.0.
-    #[deprecated(note = "use `next_u64`")]
-    pub fn roll(&mut self) -> u64 {
-        self.next_u64()
-    }
-
     /// A number in `0..n`; 0 if `n` is 0.
     pub fn below(&mut self, n: u64) -> u64 {
         // The bias of multiply-shift reduction is below 2^-32 for every n used here.

@@ -21,11 +21,9 @@ mod open;
 mod outbox;
 mod task;
 
-pub use crate::compat::socket::*;
 use crate::{
     clock::{Countdown, CountdownDisplay, EdgeClock},
-    compat::show::Show,
-    wire::{Auction, ChatMessage, Event, Problem, Verdict},
+    wire::{Auction, ChatMessage, Event, Problem, Show, Verdict},
 };
 use parking_lot::Mutex;
 use std::{
@@ -199,7 +197,7 @@ pub enum SocketEvent {
         /// Visible price.
         price: u64,
         /// Minimum next bid.
-        least: u64,
+        min_next_bid: u64,
         /// The auction's version.
         seq: u64,
     },

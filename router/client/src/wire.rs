@@ -5,9 +5,7 @@
 //! stay strings, because the client only compares them. Amounts are in minor currency units, and "shard time" is
 //! milliseconds on the shard's replicated clock.
 
-pub use crate::compat::auction::{Auction, NewAuction};
-pub use crate::compat::wire::*;
-pub use api::{Auction as AuctionDetails, Reserve, Rush, SoftClose, StreamLocation, User};
+pub use api::{Auction, Reserve, Rush, Show, SoftClose, StreamLocation, User};
 use serde::{Deserialize, Serialize};
 
 /// One hash-chained change to an auction.
@@ -15,6 +13,49 @@ pub type Event = api::Event<String>;
 
 /// The final response to a command.
 pub type Verdict = api::Verdict<String>;
+
+/// An auction's definition, as submitted by its seller.
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct NewAuction {
+    /// Auction id. The edge generates one if it is absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// Single-line title.
+    pub title: String,
+    /// Free-text description.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub description: Option<String>,
+    /// ISO 4217 currency code.
+    pub currency: String,
+    /// Minimum first bid.
+    pub start_price: u64,
+    /// Bid increment table, as `[from price, increment]` rows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub increments: Option<Vec<[u64; 2]>>,
+    /// Reserve price, hidden until it is met.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reserve: Option<u64>,
+    /// Initial length of the countdown.
+    pub duration_ms: u64,
+    /// The rush rule, if enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rush: Option<Rush>,
+    /// The soft close rule, if enabled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub soft_close: Option<SoftClose>,
+    /// Whether guests may bid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub guests: Option<bool>,
+    /// Whether the countdown pauses while the live stream is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pause_without_stream: Option<bool>,
+    /// Buy-now price: a bid of this amount wins immediately.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub buy_now: Option<u64>,
+    /// Whether bidders need the seller's approval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub approval: Option<bool>,
+}
 
 /// A chat message.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
@@ -148,7 +189,7 @@ pub struct ClusterShard {
     /// The local replica's applied log index.
     pub applied: Option<u64>,
     /// Auctions whose command queues were backlogged at the start of recent leader epochs.
-    pub behind: Vec<ClusterBacklog>,
+    pub backlog: Vec<ClusterBacklog>,
 }
 
 /// An auction whose command queue was backlogged when a leader epoch began. During that epoch's grace period, its bids
@@ -295,7 +336,8 @@ pub enum ServerFrame {
         /// Visible price.
         price: u64,
         /// Minimum next bid.
-        least: u64,
+        #[serde(rename = "least")]
+        min_next_bid: u64,
         /// The leading bidder.
         leader: Option<String>,
         /// The deadline.

@@ -10,7 +10,7 @@ fn schemas() -> Value {
     description["components"]["schemas"].clone()
 }
 
-/// A value with every optional field set. A renamed field appears under its old name only, which the client reads.
+/// A value with every optional field set. Deprecated fields are left out.
 fn example(schemas: &Value, schema: &Value) -> Value {
     if let Some(reference) = schema["$ref"].as_str() {
         return example(schemas, &schemas[reference.rsplit('/').next().unwrap()]);
@@ -28,11 +28,7 @@ fn example(schemas: &Value, schema: &Value) -> Value {
         }
         _ => {
             let properties = schema["properties"].as_object().unwrap();
-            let is_new_name = |name: &str| {
-                let hint = format!("Use `{name}`.");
-                properties.values().any(|old| old["description"] == hint.as_str())
-            };
-            let fields = properties.iter().filter(|(name, _)| !is_new_name(name));
+            let fields = properties.iter().filter(|(_, field)| field["deprecated"] != true);
             Value::Object(
                 fields
                     .map(|(name, field)| (name.clone(), example(schemas, field)))
@@ -51,38 +47,10 @@ fn assert_round_trip<T: Serialize + DeserializeOwned>(schemas: &Value, name: &st
 #[test]
 fn response_types_have_every_described_field() {
     let schemas = schemas();
-    assert_round_trip::<wire::AuctionDetails>(&schemas, "Auction");
+    assert_round_trip::<wire::Auction>(&schemas, "Auction");
     assert_round_trip::<wire::Verdict>(&schemas, "Verdict");
     assert_round_trip::<api::Event>(&schemas, "Event");
     assert_round_trip::<api::Session>(&schemas, "Session");
     assert_round_trip::<api::Order>(&schemas, "Order");
     assert_round_trip::<api::MutedUser>(&schemas, "MutedUser");
-}
-
-/// A struct literal stops compiling if the released type gains a field, which the compatibility guard allows.
-#[test]
-fn the_released_show_keeps_its_fields_and_ignores_newer_ones() {
-    let sent = json!({"id": "s", "version": 1, "seller": "sue", "title": "Tea", "description": "", "phase": "upcoming",
-        "created_at_ms": 2, "lots": [], "category": "art", "bidder_level": "card"});
-    let released = client::Show {
-        id: "s".into(),
-        version: 1,
-        seller: "sue".into(),
-        seller_name: None,
-        title: "Tea".into(),
-        description: String::new(),
-        phase: client::ShowPhase::Upcoming,
-        start_at_ms: None,
-        created_at_ms: 2,
-        live_at_ms: None,
-        ended_at_ms: None,
-        stream: None,
-        cover: None,
-        current: None,
-        last: None,
-        lots: Vec::new(),
-    };
-    assert_eq!(serde_json::from_value::<client::Show>(sent.clone()).unwrap(), released);
-    let details: client::api::ShowDetails = serde_json::from_value(sent).unwrap();
-    assert_eq!(details.category.as_deref(), Some("art"));
 }

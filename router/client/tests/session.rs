@@ -33,7 +33,7 @@ impl Node {
                 self.busy -= 1;
                 return ("429 Too Many Requests", r#"{"code":"rate"}"#.into());
             }
-            if !request.ends_with(&format!(r#"{{"key":"k{}"}}"#, self.refreshes)) {
+            if !request.ends_with(&format!(r#"{{"refresh_token":"k{}"}}"#, self.refreshes)) {
                 return refused("session_ended");
             }
             self.refreshes += 1;
@@ -42,7 +42,8 @@ impl Node {
                 SystemTime::UNIX_EPOCH.elapsed().unwrap() + TOKEN_LIFETIME,
             );
             let ends = ends.as_millis();
-            let session = format!(r#"{{"token":"t{n}","key":"k{n}","expires_at_ms":{ends},"user":{{"id":"m-1"}}}}"#);
+            let session =
+                format!(r#"{{"token":"t{n}","refresh_token":"k{n}","expires_at_ms":{ends},"user":{{"id":"m-1"}}}}"#);
             return ("200 OK", session);
         }
         let is_valid = (self.oldest_valid..=self.refreshes).any(|n| request.contains(&format!("Bearer t{n}\r\n")));
@@ -104,7 +105,7 @@ async fn concurrent_calls_share_one_refresh_and_tokens_renew_before_expiry() {
     for result in join_all(callers.iter().map(|api| api.bidders("lot"))).await {
         result.unwrap();
     }
-    assert_eq!(session.borrow_and_update().key.as_deref(), Some("k2"));
+    assert_eq!(session.borrow_and_update().refresh_token.as_deref(), Some("k2"));
 
     // The background task refreshes without any call, although its first attempt fails.
     node.lock().busy = 1;
@@ -112,7 +113,7 @@ async fn concurrent_calls_share_one_refresh_and_tokens_renew_before_expiry() {
     tokio::time::advance(TOKEN_LIFETIME * 9 / 10).await;
     tokio::time::resume();
     session.changed().await.unwrap();
-    assert_eq!(session.borrow().key.as_deref(), Some("k3"));
+    assert_eq!(session.borrow().refresh_token.as_deref(), Some("k3"));
 
     // Another client has used the refresh token.
     *node.lock() = Node {

@@ -61,7 +61,12 @@ impl Conn {
     }
 
     async fn snap(&mut self, offset: u64) {
-        let auction = json!({"id": "lot", "seq": offset, "phase": "live"});
+        let auction = client::wire::Auction {
+            id: "lot".into(),
+            seq: offset,
+            phase: "live".into(),
+            ..Default::default()
+        };
         self.send_frame(
             json!({"t": "snap", "a": "lot", "epoch": 7, "offset": offset, "auction": auction, "recent": []}),
         )

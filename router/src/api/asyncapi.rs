@@ -4,7 +4,7 @@
 //! `ws::inbound`, so [`ClientFrame`] exists only for its schema. The integration tests validate both against real
 //! connections.
 
-use super::{deprecated, openapi::document};
+use super::openapi::document;
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
@@ -124,11 +124,6 @@ pub fn asyncapi() -> String {
         if !schemas.contains_key(&name) {
             collect_refs(&all[&name], &mut pending);
             schemas.insert(name.clone(), all[&name].clone());
-        }
-    }
-    for (new, old) in deprecated::SCHEMAS {
-        if schemas.contains_key(*new) {
-            schemas.insert((*old).to_owned(), all[old].clone());
         }
     }
     let reference = |name: &String| json!({"$ref": format!("#/channels/edge/messages/{name}")});

@@ -35,7 +35,7 @@ impl Modify for Bearer {
 const ID_PATTERN: &str = "^[A-Za-z0-9_-]{1,64}$";
 
 /// String fields with a fixed set of values, in any schema. The integration tests validate real responses against them.
-const ENUM_FIELDS: [(&str, &[&str]); 6] = [
+const ENUM_FIELDS: [(&str, &[&str]); 5] = [
     ("phase", &["draft", "scheduled", "live", "paused", "closed"]),
     ("outcome", &["sold", "unsold", "cancelled"]),
     (
@@ -44,7 +44,6 @@ const ENUM_FIELDS: [(&str, &[&str]); 6] = [
             "open", "bid", "raise", "pause", "resume", "extend", "held", "close", "stream", "remove",
         ],
     ),
-    ("stage", &["open", "held", "settled", "free"]),
     ("state", &["live", "whole", "broken_off"]),
     ("work", &["working", "waiting", "ready", "refused", "given_up"]),
 ];
@@ -272,17 +271,9 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
         }
         mark_unsigned(&mut parameter["schema"]);
     }
-    let keyless = [
-        "/order",
-        "/stream-key",
-        "/media",
-        "/{media}",
-        "/goods",
-        "/{good}",
-        "/chat/removals",
-    ]
-    .iter()
-    .any(|end| path.ends_with(end));
+    let keyless = ["/stream-key", "/media", "/{media}", "/chat/removals"]
+        .iter()
+        .any(|end| path.ends_with(end));
     let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
     if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
         let what = "Requests with the same key are applied at most once.";
@@ -306,10 +297,9 @@ pub(super) fn document() -> Value {
     }
     tags::document(&mut api);
     webhooks::document(&mut api);
-    deprecated::document_routes(&mut api["paths"]);
     inline_join_variant(&mut api["components"]["schemas"]);
     postprocess(&mut api);
-    deprecated::document_schemas(&mut api["components"]["schemas"]);
+    deprecated::document(&mut api["components"]["schemas"]);
     api
 }
 
@@ -354,19 +344,20 @@ mod tests {
             serde_json::from_str::<T>(text).is_ok()
         }
         type Check = fn(&str) -> bool;
-        let table: [(&str, Check); 5] = [
-            (r#""standing": "barred""#, is_accepted::<bidders::StatusBody>),
-            (r#""status": "barred""#, is_accepted::<bidders::StatusBody>),
-            (r#""step": "settle""#, is_accepted::<::api::OrderAction>),
+        let table: [(&str, Check); _] = [
+            (r#""status": "barred""#, is_accepted::<bidders::StatusRequest>),
             (r#""kind": "slow", "s": 5"#, is_accepted::<::api::ModerationAction>),
-            (r#""change": {"kind": "go"}"#, is_accepted::<MapChangeRequest>),
+            (
+                r#""change": {"kind": "resume_rebalance"}"#,
+                is_accepted::<MapChangeRequest>,
+            ),
         ];
         for (json, is_accepted) in table {
             assert!(is_accepted(&format!("{{{json}}}")), "{json}");
             assert!(!is_accepted(&format!("{{{json}, \"more\": 1}}")), "{json}");
         }
         assert!(!is_accepted::<MapChangeRequest>(
-            r#"{"change": {"kind": "go", "more": 1}}"#
+            r#"{"change": {"kind": "resume_rebalance", "more": 1}}"#
         ));
     }
 

@@ -53,47 +53,10 @@ const TAGS: &[(&str, &str)] = &[
     ("webhook_deliveries", "List and replay the webhook events that an endpoint has not accepted."),
 ];
 
-/// The earlier tag, method and path of each operation whose tag differs from release 0.2.0.
-#[rustfmt::skip]
-const PREVIOUS_TAGS: &[(&str, &str, &str)] = &[
-    ("copies", "get", "/api/v1/admin/shards/{id}/backup"),
-    ("copies", "post", "/api/v1/admin/shards/{id}/restore"),
-    ("copies", "post", "/api/v1/admin/shards/{id}/unsafe-recover"),
-    ("crate::video::encoder", "get", "/api/v1/auctions/{id}/encoder"),
-    ("goods", "delete", "/api/v1/auctions/{id}/media/{media}"),
-    ("goods", "get", "/api/v1/auctions/{id}/media"),
-    ("goods", "get", "/item-media/{id}/cover"),
-    ("goods", "get", "/item-media/{id}/{media}/until/{signature}/{file}"),
-    ("goods", "get", "/item-media/{id}/{media}/{file}"),
-    ("goods", "put", "/api/v1/auctions/{id}/media"),
-    ("house", "get", "/api/v1/auctions/{id}/chat/moderation"),
-    ("house", "post", "/api/v1/auctions/{id}/chat/moderation"),
-    ("mine", "get", "/api/v1/me/auctions"),
-    ("mine", "put", "/api/v1/me/auctions/{id}"),
-    ("notes", "get", "/api/v1/admin/audit"),
-    ("notes", "get", "/api/v1/auctions/{id}/chat/history"),
-    ("notes", "get", "/api/v1/auctions/{id}/chat/moderation-log"),
-    ("notes", "get", "/api/v1/orders"),
-    ("people", "post", "/api/v1/auth/guest"),
-    ("read", "get", "/api/v1/auctions"),
-    ("read", "get", "/api/v1/auctions/{id}"),
-    ("read", "get", "/api/v1/auctions/{id}/chat"),
-    ("read", "get", "/api/v1/auctions/{id}/events"),
-    ("read", "get", "/api/v1/auctions/{id}/export"),
-    ("work", "get", "/api/v1/admin/media-jobs"),
-    ("work", "post", "/api/v1/admin/media-jobs/{id}/{media}/retry"),
-];
-
-/// Lists the tags, and sets `x-previous-tag` on each operation whose tag was replaced. With it, a user can generate a
-/// client that keeps the earlier class names.
+/// Lists the tags.
 pub(super) fn document(api: &mut Value) {
     let describe = |(name, description): &(&str, &str)| json!({"name": name, "description": description});
     api["tags"] = TAGS.iter().map(describe).collect();
-    for &(previous, method, path) in PREVIOUS_TAGS {
-        if let Some(operation) = api["paths"].get_mut(path).and_then(|item| item.get_mut(method)) {
-            operation["x-previous-tag"] = json!(previous);
-        }
-    }
 }
 
 #[cfg(test)]
@@ -114,16 +77,5 @@ mod tests {
         let listed: BTreeSet<&str> = TAGS.iter().map(|(name, _)| *name).collect();
         let unmatched: Vec<_> = used.symmetric_difference(&listed).collect();
         assert!(unmatched.is_empty(), "unlisted or unused tags: {unmatched:?}");
-    }
-
-    #[test]
-    fn every_previous_tag_is_on_its_operation() {
-        let api = crate::api::openapi::document();
-        for &(previous, method, path) in PREVIOUS_TAGS {
-            assert_eq!(
-                api["paths"][path][method]["x-previous-tag"], previous,
-                "{method} {path}"
-            );
-        }
     }
 }

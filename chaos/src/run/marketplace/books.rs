@@ -15,7 +15,7 @@ use std::time::Instant;
 pub(crate) async fn read_books(api: &Api, token: &str, auctions: &[String]) -> Result<SellerBooks> {
     let (client, mut books) = (OrderClient::new(api.nodes())?, SellerBooks::default());
     for a in auctions {
-        let lot = api.auction_details(a).await.with_context(|| format!("reading {a}"))?;
+        let lot = api.auction(a).await.with_context(|| format!("reading {a}"))?;
         if let Some(winner) = lot.leader.clone().filter(|_| lot.outcome.is_some()) {
             let (a, price, rules) = (a.clone(), lot.price, lot.rules);
             books.sales.push(Sale {

@@ -117,8 +117,8 @@ impl RecordingBidder {
                 .as_ref()
                 .filter(|a| a.phase == "live" && a.leader.as_deref() != Some(&user));
             let Some(auction) = live else { continue };
-            let step = auction.increments.first().map_or(1, |row| row[1]);
-            let amount = auction.least.saturating_add(step * rng.below(3));
+            let step = auction.increments.first().map_or(1, |&(_, step)| step);
+            let amount = auction.min_next_bid.saturating_add(step * rng.below(3));
             self.bid(&mut room, &mut log, amount, rng.id("s-")).await;
         }
         log

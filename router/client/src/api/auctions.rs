@@ -1,7 +1,7 @@
 //! Creating, running and reading auctions.
 
 use super::{Api, ApiError, Call, to_value, with_query};
-use crate::wire::{Auction, AuctionDetails, ChatMessage, Event, NewAuction, Page};
+use crate::wire::{Auction, ChatMessage, Event, NewAuction, Page};
 use reqwest::Method;
 
 impl Api {
@@ -46,14 +46,6 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn auction(&self, id: &str) -> Result<Auction, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}")).await
-    }
-
-    /// Like [`Api::auction`], but returns every field, including buy-now, approval and the revealed reserve.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn auction_details(&self, id: &str) -> Result<AuctionDetails, ApiError> {
         self.get(&format!("/api/v1/auctions/{id}")).await
     }
 

@@ -103,7 +103,7 @@ impl Api {
     /// # Errors
     /// See [`AdminError`].
     pub async fn backup_shard(&self, shard: u32) -> Result<Vec<u8>, AdminError> {
-        let path = format!("/api/v1/admin/shards/{shard}/image");
+        let path = format!("/api/v1/admin/shards/{shard}/backup");
         self.send_once(&call(Method::GET, &path, None)).await
     }
 

@@ -10,13 +10,13 @@ pub struct ChatSettings {
     /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub slow_s: u32,
     /// Users who may moderate besides the seller.
-    pub hosts: Vec<String>,
+    pub moderators: Vec<String>,
     /// The pinned message, or empty for none.
     pub pinned: String,
     /// Banned words.
     pub words: Vec<String>,
     /// Users who are currently muted.
-    pub quiet: Vec<MutedUser>,
+    pub muted: Vec<MutedUser>,
 }
 
 #[derive(Deserialize)]
@@ -88,7 +88,7 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn chat_settings(&self, id: &str) -> Result<ChatSettings, ApiError> {
-        self.get(&format!("/api/v1/auctions/{id}/chat/orders")).await
+        self.get(&format!("/api/v1/auctions/{id}/chat/moderation")).await
     }
 
     /// Applies a moderation action and returns the updated settings.
@@ -96,7 +96,7 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn moderate_chat(&self, id: &str, action: &ModerationAction) -> Result<ChatSettings, ApiError> {
-        let path = format!("/api/v1/auctions/{id}/chat/orders");
+        let path = format!("/api/v1/auctions/{id}/chat/moderation");
         self.post(&path, to_value(action)?, None).await
     }
 }

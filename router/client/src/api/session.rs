@@ -1,5 +1,5 @@
 //! Automatic token refresh for an account's session. Access tokens last minutes, and each refresh also rotates the
-//! refresh token (`key`).
+//! refresh token.
 //!
 //! A refresh token is single-use, and reusing one revokes the session. All clones of a client therefore share one
 //! in-flight refresh, which runs to completion even if its callers are cancelled.
@@ -51,7 +51,7 @@ impl Account {
         }
         let begin = || {
             let account = self.clone();
-            let task = tokio::spawn(async move { account.run_refresh(current.key).await });
+            let task = tokio::spawn(async move { account.run_refresh(current.refresh_token).await });
             let join_failed = |error: tokio::task::JoinError| Err(ApiError::Unknown(error.to_string()));
             task.map(move |result| result.unwrap_or_else(join_failed))
                 .boxed()
@@ -60,8 +60,8 @@ impl Account {
         refresh.get_or_insert_with(begin).clone()
     }
 
-    async fn run_refresh(&self, key: Option<String>) -> Result<Session, ApiError> {
-        let next = exchange(&key.unwrap_or_default(), &self.api).await;
+    async fn run_refresh(&self, refresh_token: Option<String>) -> Result<Session, ApiError> {
+        let next = exchange(&refresh_token.unwrap_or_default(), &self.api).await;
         let mut refresh = self.refresh.lock();
         if let Ok(next) = &next {
             self.session.send_replace(next.clone());
@@ -72,11 +72,11 @@ impl Account {
 }
 
 /// Exchanges a refresh token for a new session.
-async fn exchange(key: &str, api: &Api) -> Result<Session, ApiError> {
+async fn exchange(refresh_token: &str, api: &Api) -> Result<Session, ApiError> {
     let call = Call {
         method: Method::POST,
         path: "/api/v1/auth/refresh",
-        body: Some(serde_json::json!({ "key": key })),
+        body: Some(serde_json::json!({ "refresh_token": refresh_token })),
         key: None,
     };
     parse_body(&call, &api.send_with_token(None, &call).await?)
@@ -113,15 +113,15 @@ async fn refresh_loop(account: Weak<Account>, mut session: watch::Receiver<Sessi
 }
 
 impl Api {
-    /// Returns a client that is signed in with the refresh token `key`, and keeps the session refreshed while any clone
-    /// exists.
+    /// Returns a client that is signed in with a refresh token, and keeps the session refreshed while any clone exists.
     ///
-    /// Clone the result to share it. `key` is consumed, and passing it to another client would revoke the session.
+    /// Clone the result to share it. The refresh token is consumed, and passing it to another client would revoke the
+    /// session.
     ///
     /// # Errors
     /// See [`ApiError`]. The code is `session_ended` if the refresh token is not valid.
-    pub async fn with_refresh_token(&self, key: &str) -> Result<Api, ApiError> {
-        let (session, updates) = watch::channel(exchange(key, self).await?);
+    pub async fn with_refresh_token(&self, refresh_token: &str) -> Result<Api, ApiError> {
+        let (session, updates) = watch::channel(exchange(refresh_token, self).await?);
         let api = Api {
             token: None,
             account: None,
@@ -142,8 +142,8 @@ impl Api {
         })
     }
 
-    /// Watches the session of [`Api::with_refresh_token`] across refreshes. Persist its latest `key` to sign in
-    /// after a restart, and pass its latest `token` to a [`crate::Socket`].
+    /// Watches the session of [`Api::with_refresh_token`] across refreshes. Persist its latest `refresh_token` to sign
+    /// in after a restart, and pass its latest `token` to a [`crate::Socket`].
     #[must_use]
     pub fn session(&self) -> Option<watch::Receiver<Session>> {
         self.account.as_ref().map(|account| account.session.subscribe())

@@ -1,6 +1,6 @@
 //! Shows: one stream and one chat for a queue of lots.
 
-use super::{Api, ApiError, Call, Show, ShowDetails, ShowView, to_value, with_query};
+use super::{Api, ApiError, Call, Show, to_value, with_query};
 use reqwest::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -35,22 +35,6 @@ impl Api {
     /// # Errors
     /// See [`ApiError`].
     pub async fn show(&self, id: &str) -> Result<Show, ApiError> {
-        self.get(&format!("/api/v1/shows/{id}")).await
-    }
-
-    /// Like [`Api::show`], but also returns the bidder level and the category.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn show_details(&self, id: &str) -> Result<ShowDetails, ApiError> {
-        self.get(&format!("/api/v1/shows/{id}")).await
-    }
-
-    /// Like [`Api::show`], but returns every field, including the lots' numbers. Later releases may add fields.
-    ///
-    /// # Errors
-    /// See [`ApiError`].
-    pub async fn show_view(&self, id: &str) -> Result<ShowView, ApiError> {
         self.get(&format!("/api/v1/shows/{id}")).await
     }
 

@@ -133,7 +133,7 @@ impl Bidder {
         let raise = super::increment_at(&auction.increments, auction.price);
         Some(
             auction
-                .least
+                .min_next_bid
                 .saturating_add(raise.saturating_mul(rng.below(self.options.eager + 1))),
         )
     }

@@ -17,7 +17,6 @@ mod reports;
 mod viewer;
 pub mod vp8;
 
-pub use crate::compat::media::*;
 pub use publisher::{Publisher, PublisherOptions};
 pub use viewer::{Viewer, ViewerOptions, ViewerStats};
 

@@ -1,6 +1,5 @@
 //! VP8 over RTP (RFC 7741): packetisation, and frame reassembly for statistics.
 
-pub use crate::compat::vp8::*;
 use bytes::{BufMut, Bytes, BytesMut};
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
 //! One WebSocket connection to one node, with typed messages. It keeps no state across connections.
 
 use crate::{
-    compat::show::Show,
     retry_after,
-    wire::{ClientFrame, Event, Problem, ServerFrame},
+    wire::{ClientFrame, Event, Problem, ServerFrame, Show},
 };
 use futures_util::{FutureExt, SinkExt, StreamExt};
 use serde::{Deserialize, Serialize};

@@ -23,12 +23,13 @@ use router_auth::{
     refresh_token::RefreshToken,
 };
 use router_core::{
+    dto::SessionBody,
     http::{
-        Json, Peer,
+        Peer, RenamedJson,
         problem::{EdgeCode, Problem, Problems},
         query,
     },
-    util::{ids::base32, renamed_fields::with_standard_names, time::wall_ms},
+    util::{ids::base32, time::wall_ms},
 };
 use router_outbound::unlink;
 use router_site::social::user_directory;
@@ -357,19 +358,10 @@ async fn sign_in(
 #[serde(deny_unknown_fields)]
 pub(crate) struct RefreshRequest {
     /// The most recently issued refresh token.
-    #[serde(alias = "key")]
     refresh_token: String,
     /// On logout, ends all of the user's sessions.
     #[serde(default)]
     everywhere: bool,
-}
-
-with_standard_names! {
-    /// An access token, its user and the next refresh token.
-    pub(crate) struct SessionBody(api::Session) {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        refresh_token: Option<String> = key,
-    }
 }
 
 /// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
@@ -378,7 +370,7 @@ with_standard_names! {
     responses((status = 200, body = SessionBody), Problems<401, 403, 429>))]
 pub(crate) async fn refresh(
     State(state): State<Arc<AccountsState>>,
-    Json(body): Json<RefreshRequest>,
+    RenamedJson(body): RenamedJson<RefreshRequest>,
 ) -> Result<(HeaderMap, axum::Json<SessionBody>), Problem> {
     let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
     state.limits.check_account(&refresh_token.account)?;
@@ -396,7 +388,7 @@ pub(crate) async fn refresh(
         .generation;
     let (token, user) = token(&state, &account).await?;
     let headers = crate::names::prompt_headers(&account, &refresh_token);
-    let key = RefreshToken {
+    let next_token = RefreshToken {
         rotation,
         ..refresh_token
     }
@@ -407,7 +399,7 @@ pub(crate) async fn refresh(
             token,
             expires_at_ms: user.expires_at_ms,
             user: api::User::from(&user),
-            key: Some(key),
+            refresh_token: Some(next_token),
         })),
     ))
 }
@@ -435,7 +427,7 @@ async fn token(state: &AccountsState, account: &Account) -> Result<(String, Veri
     responses((status = 204), Problems<401, 429>))]
 pub(crate) async fn sign_out(
     State(state): State<Arc<AccountsState>>,
-    Json(body): Json<RefreshRequest>,
+    RenamedJson(body): RenamedJson<RefreshRequest>,
 ) -> Result<StatusCode, Problem> {
     let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
     state.limits.check_account(&refresh_token.account)?;
@@ -506,10 +498,7 @@ fn secure(base: &str) -> &'static str {
 }
 
 fn flow_cookies<'a>(state: &AccountsState, redirect: &str, headers: &'a HeaderMap) -> FlowCookies<'a> {
-    // Not `to_str`, which fails if another cookie of the domain has a non-ASCII value.
-    let lines = headers.get_all(header::COOKIE).into_iter();
-    let lines = lines.filter_map(|line| std::str::from_utf8(line.as_bytes()).ok());
-    FlowCookies::parse(&state.signer, redirect, lines)
+    FlowCookies::parse(&state.signer, redirect, request_cookies(headers))
 }
 
 /// A short browser and OS label for the session list.

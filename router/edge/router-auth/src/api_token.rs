@@ -165,7 +165,7 @@ impl ApiTokenVerifier {
     }
 }
 
-/// The scopes of which a token needs one for a route, narrowest first. Routes are matched with their deprecated paths.
+/// The scopes of which a token needs one for a route, narrowest first.
 pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'static str] {
     let route = route.strip_prefix("/api/v1/").unwrap_or_default();
     match (method.as_str(), route) {
@@ -173,15 +173,15 @@ pub(super) fn accepted_scopes(method: &Method, route: &str) -> &'static [&'stati
             "GET",
             "cluster" | "cluster/activity" | "admin/overview" | "admin/events" | "admin/versions" | "admin/shards/{id}",
         )
-        | ("GET", "admin/media-jobs" | "admin/work" | "admin/webhooks/failed") => &[CLUSTER_READ, CLUSTER_WRITE],
+        | ("GET", "admin/media-jobs" | "admin/webhooks/failed") => &[CLUSTER_READ, CLUSTER_WRITE],
         ("POST", "admin/changes" | "admin/shards/{id}/leader" | "admin/nodes/{id}/stop" | "admin/webhooks/replay")
         | ("POST", "admin/stop-waiting")
-        | ("POST", "admin/media-jobs/{id}/{media}/retry" | "admin/work/{id}/{good}/retry") => &[CLUSTER_WRITE],
-        ("GET", "admin/shards/{id}/backup" | "admin/shards/{id}/image") => &[BACKUPS_CREATE],
+        | ("POST", "admin/media-jobs/{id}/{media}/retry") => &[CLUSTER_WRITE],
+        ("GET", "admin/shards/{id}/backup") => &[BACKUPS_CREATE],
         ("POST", "admin/shards/{id}/restore" | "admin/shards/{id}/unsafe-recover") => &[BACKUPS_RESTORE],
         ("GET", "admin/audit" | "admin/tokens") => &[AUDIT_READ],
-        ("GET", "admin/users" | "admin/users/{id}" | "admin/people/{id}") => &[USERS_READ, USERS_WRITE],
-        ("PUT", "admin/users/{id}" | "admin/people/{id}") => &[USERS_WRITE],
+        ("GET", "admin/users" | "admin/users/{id}") => &[USERS_READ, USERS_WRITE],
+        ("PUT", "admin/users/{id}") => &[USERS_WRITE],
         ("GET", "admin/orders" | "admin/orders.csv" | "admin/orders.xlsx")
         | ("GET", "admin/exposures" | "admin/users/{id}/exposures")
         | ("GET", "admin/statement" | "admin/statement.csv" | "admin/statement.xlsx")

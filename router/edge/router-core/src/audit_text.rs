@@ -39,15 +39,15 @@ pub fn moderation(action: &ModerationAction, room: &AuctionId) -> Sentence {
     let what = match action {
         ModerationAction::Slow { s: 0 } => sentence!("Turned off slow mode"),
         ModerationAction::Slow { s } => sentence!("Set slow mode to {} s", s),
-        ModerationAction::Quiet { who, minutes: 0 } => sentence!("Unmuted user {}", who),
-        ModerationAction::Quiet { who, minutes } => sentence!("Muted user {} for {} min", who, minutes),
-        ModerationAction::Host { who, is: true } => sentence!("Made user {} a moderator", who),
-        ModerationAction::Host { who, is: false } => sentence!("Removed user {} as a moderator", who),
+        ModerationAction::Mute { who, minutes: 0 } => sentence!("Unmuted user {}", who),
+        ModerationAction::Mute { who, minutes } => sentence!("Muted user {} for {} min", who, minutes),
+        ModerationAction::Moderator { who, is: true } => sentence!("Made user {} a moderator", who),
+        ModerationAction::Moderator { who, is: false } => sentence!("Removed user {} as a moderator", who),
         ModerationAction::Pin { text } if text.is_empty() => sentence!("Removed the pinned message"),
         ModerationAction::Pin { text } => sentence!("Pinned “{}”", text),
         ModerationAction::Delete { chat_epoch, cseq } => sentence!("Deleted message {}/{}", chat_epoch, cseq),
-        ModerationAction::Word { word, is: true } => sentence!("Banned the word “{}”", word),
-        ModerationAction::Word { word, is: false } => sentence!("Allowed the word “{}”", word),
+        ModerationAction::BanWord { word, is: true } => sentence!("Banned the word “{}”", word),
+        ModerationAction::BanWord { word, is: false } => sentence!("Allowed the word “{}”", word),
         ModerationAction::Announce { text } => sentence!("Announced “{}”", text),
     };
     sentence!("{} in the chat of {}", what, room)

@@ -2,13 +2,16 @@
 //!
 //! The domain types deliberately do not derive serde, so that a change to them cannot alter the wire format.
 
-use crate::{ports::ChatMessage, util::renamed_fields::with_standard_names};
+pub mod deprecated;
+
+use crate::ports::ChatMessage;
 use auction::{
     AuctionView, Definition, Event, EventKind, Outcome, Phase, Reserve, ShardTime, Terms, TimeRule, Verdict,
     event_log::chain,
     money::{MONEY_MAX, Money},
     rules::terms::{Rush, SoftClose},
 };
+pub use deprecated::{AuctionBody, BidderBody, ChatBody, ChatRecordBody, ChatSettingsBody, SessionBody};
 use marketplace::moderation::ChatModeration;
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::fmt;
@@ -57,16 +60,6 @@ impl<'de> Deserialize<'de> for Amount {
             }
         }
         from.deserialize_u64(Visitor)
-    }
-}
-
-with_standard_names! {
-    /// One version of an auction.
-    #[derive(Clone, Debug)]
-    pub struct AuctionBody(api::Auction) {
-        min_next_bid: u64 = least,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        relist_of: Option<String> = again_of,
     }
 }
 
@@ -154,7 +147,7 @@ impl AuctionBody {
             pause_without_stream,
             buy_now,
             approval,
-            again_of: relist_of.as_ref().map(Into::into),
+            relist_of: relist_of.as_ref().map(Into::into),
             show: None,
             rules: view.rules,
             phase: view.phase.as_str().into(),
@@ -165,7 +158,7 @@ impl AuctionBody {
             cancel_reason: view.cancel_reason.as_deref().map(Into::into),
             seq: view.seq,
             price: view.price,
-            least: view.min_next_bid,
+            min_next_bid: view.min_next_bid,
             leader: view.leader.as_ref().map(Into::into),
             bids: view.bids,
             reserve_met: view.reserve_met,
@@ -238,35 +231,48 @@ pub fn event_body(event: &Event) -> EventBody {
     body
 }
 
-with_standard_names! {
-    /// The final result of a command.
-    #[derive(Clone, Debug)]
-    pub struct VerdictBody(api::Verdict<&'static str>) {
-        min_next_bid: u64 = least,
+/// The final result of a command.
+pub type VerdictBody = api::Verdict<&'static str>;
+
+/// Converts a verdict.
+pub fn verdict_body(verdict: &Verdict) -> VerdictBody {
+    VerdictBody {
+        ok: verdict.outcome.is_ok(),
+        code: verdict.outcome.err().map(auction::Reason::code),
+        seq: verdict.seq,
+        price: verdict.price,
+        min_next_bid: verdict.min_next_bid,
+        leader: verdict.leader.as_ref().map(Into::into),
+        phase: verdict.phase.as_str(),
+        ct: verdict.shard_time.0,
+        ends_at: verdict.ends_at.map(|s| s.0),
+        h: hex::encode(verdict.hash),
+        dup: verdict.duplicate,
     }
 }
 
-impl From<&Verdict> for VerdictBody {
-    fn from(verdict: &Verdict) -> VerdictBody {
-        VerdictBody(api::Verdict {
-            ok: verdict.outcome.is_ok(),
-            code: verdict.outcome.err().map(auction::Reason::code),
-            seq: verdict.seq,
-            price: verdict.price,
-            least: verdict.min_next_bid,
-            leader: verdict.leader.as_ref().map(Into::into),
-            phase: verdict.phase.as_str(),
-            ct: verdict.shard_time.0,
-            ends_at: verdict.ends_at.map(|s| s.0),
-            h: hex::encode(verdict.hash),
-            dup: verdict.duplicate,
-        })
-    }
+/// Whether a bidder has requested approval, is approved or is banned.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum BidderApproval {
+    Asked,
+    Admitted,
+    Barred,
+}
+
+/// A bidder's approval status.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Bidder {
+    /// The bidder's id.
+    pub who: String,
+    pub status: BidderApproval,
+    /// The bidder's bid limit. Absent if unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub up_to: Option<u64>,
 }
 
 /// A chat message.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = Chat)]
 pub struct ChatFields {
     pub(crate) chat_epoch: u64,
     pub(crate) cseq: u64,
@@ -276,29 +282,38 @@ pub struct ChatFields {
     pub(crate) text: String,
     /// The message is a moderator's announcement.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) loud: bool,
+    pub(crate) announcement: bool,
     /// Unix milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) at_ms: Option<u64>,
 }
 
-with_standard_names! {
-    /// A chat message.
-    #[derive(Clone, Debug)]
-    pub struct ChatBody(ChatFields) {
-        #[serde(skip_serializing_if = "crate::util::renamed_fields::is_false")]
-        announcement: bool = loud,
-    }
+/// An archived chat message.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ChatHistoryEntry {
+    /// Unix milliseconds.
+    pub(crate) at_ms: u64,
+    pub(crate) chat_epoch: u64,
+    pub(crate) cseq: u64,
+    pub(crate) from: String,
+    /// The sender's current display name. Empty if the account was deleted.
+    pub(crate) name: String,
+    pub(crate) text: String,
+    /// The message is a moderator's announcement.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) announcement: bool,
+    /// The moderator who deleted it. Only moderators see deleted messages.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) deleted_by: Option<String>,
 }
 
 /// The moderation settings of an auction's chat.
 #[derive(Clone, Debug, Serialize, ToSchema)]
-#[schema(as = ChatSettings)]
 pub struct ChatSettingsFields {
     /// Slow mode: minimum seconds between two messages of one user. 0 disables it.
     pub(crate) slow_s: u32,
     /// The chat's moderators, besides the seller.
-    pub(crate) hosts: Vec<String>,
+    pub(crate) moderators: Vec<String>,
     /// The pinned message, or an empty string.
     pub(crate) pinned: String,
     /// Banned words. Sent to moderators only.
@@ -306,30 +321,20 @@ pub struct ChatSettingsFields {
     pub(crate) words: Option<Vec<String>>,
     /// Muted users. Sent to moderators only.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) quiet: Option<Vec<api::MutedUser>>,
-}
-
-with_standard_names! {
-    /// The moderation settings of an auction's chat.
-    #[derive(Clone, Debug)]
-    pub struct ChatSettingsBody(ChatSettingsFields) {
-        moderators: Vec<String> = hosts,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        muted: Option<Vec<api::MutedUser>> = quiet,
-    }
+    pub(crate) muted: Option<Vec<api::MutedUser>>,
 }
 
 impl ChatSettingsBody {
     /// The moderators' view, which includes banned words and the mutes still active at wall time `now_ms`.
     pub fn for_moderators(settings: &ChatModeration, now_ms: u64) -> ChatSettingsBody {
-        let quiet = settings.muted.iter().filter(|(_, until_ms)| **until_ms > now_ms);
-        let quiet = quiet.map(|(who, until_ms)| api::MutedUser {
+        let muted = settings.muted.iter().filter(|(_, until_ms)| **until_ms > now_ms);
+        let muted = muted.map(|(who, until_ms)| api::MutedUser {
             who: who.into(),
             until_ms: *until_ms,
         });
         ChatSettingsBody(ChatSettingsFields {
             words: Some(settings.banned_words.iter().cloned().collect()),
-            quiet: Some(quiet.collect()),
+            muted: Some(muted.collect()),
             ..ChatSettingsBody::from(settings).0
         })
     }
@@ -339,10 +344,10 @@ impl From<&ChatModeration> for ChatSettingsBody {
     fn from(settings: &ChatModeration) -> ChatSettingsBody {
         ChatSettingsBody(ChatSettingsFields {
             slow_s: settings.slow_mode_s,
-            hosts: settings.moderators.iter().map(Into::into).collect(),
+            moderators: settings.moderators.iter().map(Into::into).collect(),
             pinned: settings.pinned.clone(),
             words: None,
-            quiet: None,
+            muted: None,
         })
     }
 }
@@ -356,7 +361,7 @@ impl From<&ChatMessage> for ChatBody {
             name: message.name.clone(),
             id: (&message.id).into(),
             text: message.text.clone(),
-            loud: message.is_announcement,
+            announcement: message.is_announcement,
             at_ms: (message.at_ms > 0).then_some(message.at_ms),
         })
     }
@@ -389,7 +394,7 @@ pub struct MediaBody {
     /// Base URL of the files: `AT/wWIDTH.webp`, and `AT/index.m3u8` for a video.
     pub at: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub shown: Option<MediaInfoBody>,
+    pub shown: Option<MediaInfo>,
 }
 
 /// The metadata needed to display an image or video.
@@ -403,16 +408,9 @@ pub struct MediaInfo {
     /// A blurred placeholder, as a `data:` URL.
     pub(crate) blur: String,
     /// A video's duration in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) film_ms: Option<u64>,
-}
-
-with_standard_names! {
-    /// The metadata of an image or video, as the API returns it.
-    pub struct MediaInfoBody(MediaInfo) {
-        #[serde(skip_serializing_if = "Option::is_none")]
-        duration_ms: Option<u64> = film_ms,
-    }
+    // The shard stores the worker's result, which names it `film_ms`.
+    #[serde(default, alias = "film_ms", skip_serializing_if = "Option::is_none")]
+    pub(crate) duration_ms: Option<u64>,
 }
 
 #[cfg(test)]

@@ -72,7 +72,6 @@ pub enum ServerFrame<'a> {
         release: &'static str,
         /// Optional client frames and fields that this edge supports.
         capabilities: &'static [&'static str],
-        hears: &'static [&'static str],
     },
     /// Replaces the client's state of an auction. Only the seller and operators can join a draft. One also follows a
     /// `remove` event, unless there are newer events already. In state mode it replaces that event, which is then in
@@ -126,7 +125,7 @@ pub enum ServerFrame<'a> {
     State {
         a: &'a str,
         price: u64,
-        /// Minimum next bid. It has no second name here, because this frame is fanned out after bids.
+        /// Minimum next bid.
         least: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
         leader: Option<&'a str>,

@@ -1,12 +1,12 @@
 //! The JSON records that the archive stores: auctions, events, orders, chat messages and moderation actions.
 //!
-//! They use the API's format of release 0.1.0, so their field names and list names must not change. Standard field
-//! names are added when a record is served.
+//! They have the API's format of release 0.1.0, and nodes of every release read them, so their field names and list
+//! names must not change. A record gets today's names when it is served.
 
 use crate::{
-    dto::{AuctionBody, event_body},
+    dto::{AuctionBody, ChatHistoryEntry, ChatRecordBody, event_body},
     ports::{ChatCommand, ChatMessage},
-    util::{ids::is_registered, renamed_fields::with_standard_names},
+    util::ids::is_registered,
 };
 use api::ModerationAction;
 use archive::Record;
@@ -16,8 +16,35 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-/// A sale and the latest state of its order.
-#[derive(Serialize, Deserialize, ToSchema)]
+/// Today's and the stored text of each name that a record spells differently.
+///
+/// A quote inside a JSON string is escaped, so these cannot match what a user has written.
+type StoredNames = &'static [(&'static str, &'static str)];
+
+const AUCTION_FIELDS: StoredNames = &[
+    (r#""min_next_bid":"#, r#""least":"#),
+    (r#""relist_of":"#, r#""again_of":"#),
+];
+const MODERATION_KINDS: StoredNames = &[
+    (r#""kind":"ban_word""#, r#""kind":"word""#),
+    (r#""kind":"moderator""#, r#""kind":"host""#),
+    (r#""kind":"mute""#, r#""kind":"quiet""#),
+];
+
+fn with_stored_names(json: String, names: StoredNames) -> String {
+    names
+        .iter()
+        .fold(json, |json, (current, stored)| json.replace(current, stored))
+}
+
+fn with_current_names(json: String, names: StoredNames) -> String {
+    names
+        .iter()
+        .fold(json, |json, (current, stored)| json.replace(stored, current))
+}
+
+/// A sale, as the archive stores it.
+#[derive(Serialize, Deserialize)]
 pub struct SaleRecord {
     pub auction: String,
     pub title: String,
@@ -36,31 +63,34 @@ pub struct SaleRecord {
 }
 
 /// An archived chat message.
-#[derive(Serialize, Deserialize, ToSchema)]
+#[derive(Serialize, Deserialize)]
 pub struct ChatRecord {
     /// Unix milliseconds.
     pub at_ms: u64,
     pub chat_epoch: u64,
     pub cseq: u64,
     pub from: String,
-    /// The sender's current display name. Empty if the account was deleted.
     pub name: String,
     pub text: String,
-    /// The message is a moderator's announcement.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub loud: bool,
-    /// The moderator who deleted it. Only moderators see deleted messages.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub gone_by: Option<String>,
+    #[serde(rename = "loud", default, skip_serializing_if = "std::ops::Not::not")]
+    pub announcement: bool,
+    /// The moderator who deleted it.
+    #[serde(rename = "gone_by", default, skip_serializing_if = "Option::is_none")]
+    pub deleted_by: Option<String>,
 }
 
-with_standard_names! {
-    /// An archived chat message, as the API returns it.
-    pub struct ChatRecordBody(ChatRecord) {
-        #[serde(skip_serializing_if = "crate::util::renamed_fields::is_false")]
-        announcement: bool = loud,
-        #[serde(skip_serializing_if = "Option::is_none")]
-        deleted_by: Option<String> = gone_by,
+impl From<ChatRecord> for ChatRecordBody {
+    fn from(record: ChatRecord) -> ChatRecordBody {
+        ChatRecordBody(ChatHistoryEntry {
+            at_ms: record.at_ms,
+            chat_epoch: record.chat_epoch,
+            cseq: record.cseq,
+            from: record.from,
+            name: record.name,
+            text: record.text,
+            announcement: record.announcement,
+            deleted_by: record.deleted_by,
+        })
     }
 }
 
@@ -85,6 +115,16 @@ pub struct ModerationRecord {
     pub order: Box<RawValue>,
 }
 
+impl ModerationRecord {
+    /// A stored record, as the API returns it.
+    #[must_use]
+    pub fn served(self) -> ModerationRecord {
+        let action = with_current_names(self.order.get().into(), MODERATION_KINDS);
+        let order = RawValue::from_string(action).unwrap_or(self.order);
+        ModerationRecord { order, ..self }
+    }
+}
+
 /// A command as the logs show it. `None` for a copy of several entries of the seller's lists.
 #[must_use]
 pub fn logged_action(order: &ChatCommand) -> Option<ModerationAction> {
@@ -104,25 +144,25 @@ pub fn logged_action(order: &ChatCommand) -> Option<ModerationAction> {
             moderation::ModerationAction::Mute {
                 user: who,
                 duration_ms: for_ms,
-            } => ModerationAction::Quiet {
+            } => ModerationAction::Mute {
                 who: who.into(),
                 minutes: u32::try_from(for_ms / 60_000).unwrap_or(u32::MAX),
             },
-            moderation::ModerationAction::SetModerator { user: who, enabled: is } => ModerationAction::Host {
+            moderation::ModerationAction::SetModerator { user: who, enabled: is } => ModerationAction::Moderator {
                 who: who.into(),
                 is: *is,
             },
             moderation::ModerationAction::Pin { text } => ModerationAction::Pin { text: text.clone() },
-            moderation::ModerationAction::BanWord { word, enabled: is } => ModerationAction::Word {
+            moderation::ModerationAction::BanWord { word, enabled: is } => ModerationAction::BanWord {
                 word: word.clone(),
                 is: *is,
             },
             moderation::ModerationAction::Inherit { words, moderators } => match (&words[..], &moderators[..]) {
-                ([(word, is)], []) => ModerationAction::Word {
+                ([(word, is)], []) => ModerationAction::BanWord {
                     word: word.clone(),
                     is: *is,
                 },
-                ([], [(who, is)]) => ModerationAction::Host {
+                ([], [(who, is)]) => ModerationAction::Moderator {
                     who: who.into(),
                     is: *is,
                 },
@@ -135,11 +175,17 @@ pub fn logged_action(order: &ChatCommand) -> Option<ModerationAction> {
 /// An auction, as JSON.
 #[must_use]
 pub fn auction(view: &AuctionView, shard: u32) -> String {
-    json(&AuctionBody::of(view, shard, None).0)
+    stored_auction(&AuctionBody::of(view, shard, None))
 }
 
-/// Adds the standard field names to a stored auction. It appends them, which is cheaper than decoding the auction.
-pub fn add_standard_names(mut auction: String) -> String {
+/// An auction with the field names of the archive and of exports.
+#[must_use]
+pub fn stored_auction(auction: &api::Auction) -> String {
+    with_stored_names(json(auction), AUCTION_FIELDS)
+}
+
+/// A stored auction, as the API returns it. Appending today's field names is cheaper than decoding the auction.
+pub fn served_auction(mut auction: String) -> String {
     #[derive(Deserialize, Serialize)]
     struct Renamed {
         #[serde(rename(deserialize = "least"))]
@@ -178,10 +224,10 @@ pub fn order(view: &AuctionView, order: &order::Order) -> String {
     })
 }
 
-/// The record of a chat message. `gone_by` is the moderator who deleted it. A registered user's name is not stored,
+/// The record of a chat message. `deleted_by` is the moderator who deleted it. A registered user's name is not stored,
 /// because the account may be deleted later.
 #[must_use]
-pub fn chat_message(auction: &AuctionId, message: &ChatMessage, gone_by: Option<&Id>) -> Record {
+pub fn chat_message(auction: &AuctionId, message: &ChatMessage, deleted_by: Option<&Id>) -> Record {
     let body = ChatRecord {
         at_ms: message.at_ms,
         chat_epoch: message.chat_epoch,
@@ -193,15 +239,15 @@ pub fn chat_message(auction: &AuctionId, message: &ChatMessage, gone_by: Option<
             message.name.clone()
         },
         text: message.text.clone(),
-        loud: message.is_announcement,
-        gone_by: gone_by.map(Into::into),
+        announcement: message.is_announcement,
+        deleted_by: deleted_by.map(Into::into),
     };
     Record {
         list: format!("chat/{auction}"),
         at_ms: message.at_ms,
         // Inverted, so that messages of the same millisecond also sort newest first.
         id: format!("{:016x}-{:016x}", !message.chat_epoch, !message.cseq),
-        order: 1 + u64::from(gone_by.is_some()),
+        order: 1 + u64::from(deleted_by.is_some()),
         body: json(&body),
     }
 }
@@ -223,7 +269,8 @@ pub fn own_chat_message(auction: &AuctionId, message: &ChatMessage) -> Option<Re
 /// The moderation log record of a command, unless the log omits such commands.
 #[must_use]
 pub fn moderation(command: &ChatCommand, at_ms: u64) -> Option<Record> {
-    let order = RawValue::from_string(json(&logged_action(command)?)).ok()?;
+    let action = with_stored_names(json(&logged_action(command)?), MODERATION_KINDS);
+    let order = RawValue::from_string(action).ok()?;
     let by = (&command.actor().id).into();
     Some(Record {
         list: format!("kept/{}", command.auction()),
@@ -248,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_auctions_are_served_with_standard_names() {
+    fn stored_auctions_are_served_with_current_names() {
         for (stored, served) in [
             (r#"{"id":"a","least":5}"#, r#"{"id":"a","least":5,"min_next_bid":5}"#),
             (
@@ -257,17 +304,48 @@ mod tests {
             ),
             ("{}", "{}"),
         ] {
-            assert_eq!(add_standard_names(stored.into()), served);
+            assert_eq!(served_auction(stored.into()), served);
         }
     }
 
     #[test]
-    fn chat_records_are_stored_with_old_names_and_served_with_both() -> serde_json::Result<()> {
+    fn only_the_names_of_an_auction_change_when_it_is_stored() {
+        let served = serde_json::json!({"min_next_bid": 5, "relist_of": "b", "title": "\"min_next_bid\":"});
+        assert_eq!(
+            with_stored_names(served.to_string(), AUCTION_FIELDS),
+            r#"{"least":5,"again_of":"b","title":"\"min_next_bid\":"}"#
+        );
+    }
+
+    #[test]
+    fn chat_records_keep_their_stored_names_and_are_served_with_current_ones() -> serde_json::Result<()> {
         let stored = r#"{"at_ms":1,"chat_epoch":2,"cseq":3,"from":"a","name":"","text":"","loud":true,"gone_by":"b"}"#;
         let record: ChatRecord = serde_json::from_str(stored)?;
         assert_eq!(json(&record), stored);
-        let served = stored.replace('}', r#","announcement":true,"deleted_by":"b"}"#);
-        assert_eq!(json(&ChatRecordBody(record)), served);
+        let served = serde_json::to_value(ChatRecordBody::from(record))?;
+        assert!(
+            served["announcement"] == true && served["deleted_by"] == "b",
+            "{served}"
+        );
+        Ok(())
+    }
+
+    #[test]
+    fn moderation_actions_keep_their_stored_kinds_and_are_served_with_current_ones() -> serde_json::Result<()> {
+        let (who, word) = (String::from("ann"), String::from("host"));
+        #[rustfmt::skip]
+        let table = [
+            (r#"{"kind":"quiet","who":"ann","minutes":5}"#, ModerationAction::Mute { who: who.clone(), minutes: 5 }),
+            (r#"{"kind":"host","who":"ann","is":true}"#, ModerationAction::Moderator { who, is: true }),
+            (r#"{"kind":"word","word":"host","is":true}"#, ModerationAction::BanWord { word, is: true }),
+            (r#"{"kind":"pin","text":"\"kind\":\"word\""}"#, ModerationAction::Pin { text: r#""kind":"word""#.into() }),
+        ];
+        for (stored, action) in table {
+            assert_eq!(with_stored_names(json(&action), MODERATION_KINDS), stored);
+            let record: ModerationRecord =
+                serde_json::from_str(&format!(r#"{{"at_ms":1,"by":"a","order":{stored}}}"#))?;
+            assert_eq!(record.served().order.get(), json(&action));
+        }
         Ok(())
     }
 }

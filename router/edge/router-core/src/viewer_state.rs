@@ -1,6 +1,6 @@
 //! The bodies that both an HTTP route and a WebSocket frame carry: a bidder's standing, a lot's terms and its replays.
 
-use crate::{seller_identity::SaleIdentity, util::renamed_fields::with_standard_names};
+use crate::seller_identity::SaleIdentity;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -131,7 +131,7 @@ pub struct ClipPart {
 /// A video clip of the close.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Clip)]
-pub struct ClipFields {
+pub struct ClipBody {
     pub stream: String,
     /// The node that recorded it.
     pub node: u64,
@@ -147,18 +147,11 @@ pub struct ClipFields {
     pub moment_ms: u64,
     pub duration_ms: u64,
     /// False while the last seconds are still being recorded.
-    pub whole: bool,
+    pub complete: bool,
     /// Some media is missing, or the stream did not span the ten seconds before the close.
     pub lossy: bool,
     /// The codecs (RFC 6381).
     pub codecs: Vec<String>,
     /// The segments that follow the initialization segment.
     pub parts: Vec<ClipPart>,
-}
-
-with_standard_names! {
-    /// A video clip of the close.
-    pub struct ClipBody(ClipFields) {
-        complete: bool = whole,
-    }
 }

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 use router_audit::{AuditKind, AuditRecord};
 use router_auth::{AuthUser, Caller, User, visibility::read_visible};
 use router_core::{
+    dto::ChatRecordBody,
     http::{
         AuctionPath, Peer,
         pagination::{PageQuery, decode_cursor, encode_cursor},
@@ -18,7 +19,7 @@ use router_core::{
         query,
     },
     ports::Freshness,
-    records::{ChatRecord, ChatRecordBody, ModerationRecord},
+    records::{ChatRecord, ModerationRecord},
 };
 use router_users::redactions::{ChatId, MessageRef};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -149,8 +150,8 @@ async fn apply_names_and_tombstones(
         if redaction.is_wiped {
             message.text.clear();
         }
-        if message.gone_by.is_none() {
-            message.gone_by = redaction.removed_by.as_ref().map(String::from);
+        if message.deleted_by.is_none() {
+            message.deleted_by = redaction.removed_by.as_ref().map(String::from);
         }
     }
     Ok(())
@@ -180,8 +181,8 @@ pub async fn chat(
     };
     apply_names_and_tombstones(&state, &chat, &mut items).await?;
     let is_moderator = user.is_some_and(|user| can_moderate(&user, &view.definition.seller));
-    items.retain(|message| is_moderator || message.gone_by.is_none());
-    let items = items.into_iter().map(ChatRecordBody).collect();
+    items.retain(|message| is_moderator || message.deleted_by.is_none());
+    let items = items.into_iter().map(ChatRecordBody::from).collect();
     Ok(axum::Json(ChatHistoryPage { items, next }))
 }
 
@@ -195,8 +196,6 @@ pub(crate) struct ModerationPage {
 }
 
 /// List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
-///
-/// Actions are listed under their deprecated `kind` names.
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation-log", tag = "chat",
     params(("id" = String, Path), PageQuery),
     responses((status = 200, body = ModerationPage), Problems<400, 401, 403, 404, 503>))]
@@ -213,6 +212,7 @@ pub(crate) async fn moderation_log(
     }
     let list = format!("kept/{auction}");
     let (items, next) = page(&state, &list, params.limit, params.cursor.as_deref(), false).await?;
+    let items = items.into_iter().map(ModerationRecord::served).collect();
     Ok(axum::Json(ModerationPage { items, next }))
 }
 

@@ -1,7 +1,10 @@
 //! The routes of live video, recordings, and item images and videos.
 
 use crate::{hls::HlsState, item_media::ItemMediaState, recordings::cache::RecordingsState, video::VideoState};
-use axum::{middleware, routing::options};
+use axum::{
+    middleware,
+    routing::{get, options},
+};
 use router_core::http::route_table::{RouteTable, mount, with_options};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -90,6 +93,13 @@ fn item_media_routes() -> Routes {
         routes!(handlers::file),
         routes!(handlers::signed_file),
     ])
+    // Releases up to 0.6.0 handed out these URLs, which sent e-mail and link previews still have.
+    .route("/goods/{id}/cover", get(handlers::cover))
+    .route("/goods/{id}/{media}/{file}", get(handlers::file))
+    .route(
+        "/goods/{id}/{media}/until/{signature}/{file}",
+        get(handlers::signed_file),
+    )
     .route_layer(middleware::from_fn(tus::check_version))
 }
 

@@ -29,5 +29,5 @@ pub struct Session {
     /// Single-use refresh token, which guests lack. Keep it secret: regular use extends the session indefinitely.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
-    pub key: Option<String>,
+    pub refresh_token: Option<String>,
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// An auction's definition and current state.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Auction {
     /// Auction id.
@@ -47,7 +47,7 @@ pub struct Auction {
     pub approval: bool,
     /// The earlier auction that this one relists.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub again_of: Option<String>,
+    pub relist_of: Option<String>,
     /// The show of which this is a lot. Only a linearizable `GET` of the auction reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub show: Option<String>,
@@ -66,7 +66,7 @@ pub struct Auction {
     /// Visible price.
     pub price: u64,
     /// Minimum next bid.
-    pub least: u64,
+    pub min_next_bid: u64,
     /// The leading bidder.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
@@ -101,6 +101,14 @@ pub struct Auction {
     /// Shard time when the edge responded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub now: Option<u64>,
+}
+
+impl Auction {
+    /// Whether the auction has closed.
+    #[must_use]
+    pub fn is_closed(&self) -> bool {
+        self.phase == "closed"
+    }
 }
 
 /// Who may bid, weakest first. Each level includes the requirements of those before it.

@@ -96,7 +96,7 @@ pub struct Verdict<S = String> {
     pub price: u64,
     /// Minimum next bid at that version.
     #[serde(default)]
-    pub least: u64,
+    pub min_next_bid: u64,
     /// Leading bidder at that version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,

@@ -2,10 +2,6 @@
 //!
 //! Amounts are in minor currency units. "Shard time" is milliseconds on the replicated clock of the auction's shard.
 //! Hashes are hex strings.
-//!
-//! Fields keep their names from release 0.1.0, because exports and archive records store them and every server
-//! understands them. Where a field also has a standard name, such as `min_next_bid` for `least`, the server adds that
-//! name to its responses.
 
 mod account;
 pub mod admin;
@@ -21,7 +17,7 @@ pub use account::{Session, User};
 pub use auction::{Auction, BidderLevel, Reserve, Rush, SoftClose, StreamLocation};
 pub use event::{Event, Verdict};
 pub use moderation::{ModerationAction, ModerationList, ModerationListChange, MutedUser, SellerModeration};
-pub use order::{Order, OrderAction};
+pub use order::Order;
 pub use show::{Lot, LotStatus, Show, ShowCard, ShowPhase};
 
 /// The `User-Agent` of outgoing requests. Web application firewalls commonly refuse a request without one.

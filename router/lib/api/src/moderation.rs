@@ -1,4 +1,4 @@
-//! Chat moderation. The moderation log stores actions in their serialized form.
+//! Chat moderation. The moderation log stores serialized actions, so a changed name needs a reader for the stored one.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,8 +14,7 @@ pub enum ModerationAction {
         s: u32,
     },
     /// Mutes a user.
-    #[serde(alias = "mute")]
-    Quiet {
+    Mute {
         /// User id.
         #[cfg_attr(feature = "openapi", schema(pattern = "^[A-Za-z0-9_-]{1,64}$"))]
         who: String,
@@ -24,8 +23,7 @@ pub enum ModerationAction {
         minutes: u32,
     },
     /// Adds or removes a chat moderator.
-    #[serde(alias = "moderator")]
-    Host {
+    Moderator {
         /// User id.
         #[cfg_attr(feature = "openapi", schema(pattern = "^[A-Za-z0-9_-]{1,64}$"))]
         who: String,
@@ -46,8 +44,7 @@ pub enum ModerationAction {
         cseq: u64,
     },
     /// Bans or unbans a word.
-    #[serde(alias = "ban_word")]
-    Word {
+    BanWord {
         /// The word, at least two letters or digits long.
         #[cfg_attr(
             feature = "openapi",
@@ -70,31 +67,6 @@ pub enum ModerationAction {
         )]
         text: String,
     },
-}
-
-/// Constructors under the standard names. The variants keep their released names, because callers match on them and
-/// Rust cannot alias a variant.
-impl ModerationAction {
-    /// Mutes a user for some minutes. 0 unmutes.
-    #[must_use]
-    pub fn mute(user: &str, minutes: u32) -> ModerationAction {
-        let who = user.to_owned();
-        ModerationAction::Quiet { who, minutes }
-    }
-
-    /// Adds or removes a chat moderator.
-    #[must_use]
-    pub fn set_moderator(user: &str, enabled: bool) -> ModerationAction {
-        let who = user.to_owned();
-        ModerationAction::Host { who, is: enabled }
-    }
-
-    /// Bans or unbans a word.
-    #[must_use]
-    pub fn ban_word(word: &str, banned: bool) -> ModerationAction {
-        let word = word.to_owned();
-        ModerationAction::Word { word, is: banned }
-    }
 }
 
 /// A muted user.

@@ -88,9 +88,19 @@ impl Task {
         match frame {
             ServerFrame::Changed { a, auction } => self.notify(SocketEvent::Changed { a, auction }).await,
             ServerFrame::State {
-                a, price, least, seq, ..
+                a,
+                price,
+                min_next_bid,
+                seq,
+                ..
             } => {
-                self.notify(SocketEvent::State { a, price, least, seq }).await;
+                self.notify(SocketEvent::State {
+                    a,
+                    price,
+                    min_next_bid,
+                    seq,
+                })
+                .await;
             }
             ServerFrame::Chat { a, chat } => {
                 self.on_chat(&a, &chat, at);

@@ -2,8 +2,8 @@
 
 use super::Task;
 use crate::{
-    compat::show::Show,
     socket::{Position, open::Room},
+    wire::Show,
 };
 
 /// The server keeps a viewer joined to the current lot and the one before.

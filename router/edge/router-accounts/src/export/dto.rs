@@ -3,9 +3,10 @@
 use crate::profile;
 use auction::Id;
 use marketplace::account::{AuctionRef, Relations};
-use router_core::records::{OwnChatRecord, SaleRecord};
+use router_core::records::OwnChatRecord;
 use router_inbox::{activity, email_settings::EmailSettings};
 use router_live::bidders_api::standing::BidderRecord;
+use router_orders::orders::SaleSummary;
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},
     orders::{privacy::CheckoutExport, settings::SellerSettings},
@@ -44,7 +45,7 @@ pub(crate) struct ExportBody {
     seller_application: Option<ApplicationBody>,
     auctions: Vec<RelatedAuctionBody>,
     /// Newest first.
-    orders: Vec<SaleRecord>,
+    orders: Vec<SaleSummary>,
     checkouts: Vec<CheckoutExport>,
     seller_settings: SellerSettings,
     /// The threads of the user's purchases and sales, each oldest first.
@@ -63,7 +64,7 @@ pub(crate) struct ExportBody {
     /// The pre-bids on auctions that have not opened.
     pre_bids: Vec<WaitingPreBid>,
     /// The user's chat messages, newest first.
-    said: Vec<OwnChatRecord>,
+    messages: Vec<OwnChatRecord>,
 }
 
 /// An auction that the user watches, bid on or sells. Its history is at `GET /api/v1/auctions/{id}/events`.

@@ -141,10 +141,7 @@ impl ExportWriter {
         }
         self.text.push(']');
         self.pre_bids(&who).await?;
-        // `said` is the deprecated name of `messages`.
-        for name in ["messages", "said"] {
-            self.messages(name).await?;
-        }
+        self.messages().await?;
         self.text.push('}');
         self.send().await;
         Ok(())
@@ -243,7 +240,7 @@ impl ExportWriter {
         self.begin("orders");
         loop {
             let (rows, more) = orders
-                .sale_records(Some(&who), next.as_deref(), Some(PAGE_SIZE))
+                .sale_summaries(Some(&who), next.as_deref(), Some(PAGE_SIZE))
                 .await?;
             rows.iter().for_each(|row| self.row(row));
             self.send().await;
@@ -257,10 +254,10 @@ impl ExportWriter {
     }
 
     /// Writes the user's chat messages from the archive.
-    async fn messages(&mut self, name: &str) -> Result<(), Problem> {
+    async fn messages(&mut self) -> Result<(), Problem> {
         let list = format!("said/{}", self.account.id);
         let mut next = None::<String>;
-        self.begin(name);
+        self.begin("messages");
         loop {
             let page = router_history::handlers::page::<OwnChatRecord>(
                 &self.state.history,

@@ -3,12 +3,10 @@
 //! A cookie outlives its flow. It then proves nothing, but still has the return path for a user who comes back late or
 //! presses Back.
 
-use super::flow_state::{FLOW_TTL_MS, LoginFlow};
+use super::flow_state::LoginFlow;
 use crate::signer::Signer;
 use std::cmp::Reverse;
 
-/// Repeats the newest flow, because edges up to release 0.4.0 read no other cookie.
-const LATEST: &str = "rushroom-signin";
 const PREFIX: &str = "rushroom-signin-";
 const NAME_STATE_CHARS: usize = 12;
 const LIFETIME_S: u64 = 7 * 86_400;
@@ -44,12 +42,10 @@ struct FlowCookie<'a> {
 pub struct FlowCookies<'a>(Vec<FlowCookie<'a>>);
 
 impl<'a> FlowCookies<'a> {
-    /// Parses the values of the `Cookie` headers.
-    pub fn parse(signer: &Signer, redirect: &str, headers: impl Iterator<Item = &'a str>) -> FlowCookies<'a> {
-        let mut cookies: Vec<FlowCookie<'a>> = headers
-            .flat_map(|line| line.split(';'))
-            .filter_map(|pair| pair.trim().split_once('='))
-            .filter(|(name, _)| *name == LATEST || name.starts_with(PREFIX))
+    /// Selects the flows from the names and values of a request's cookies.
+    pub fn parse(signer: &Signer, redirect: &str, pairs: impl Iterator<Item = (&'a str, &'a str)>) -> FlowCookies<'a> {
+        let mut cookies: Vec<FlowCookie<'a>> = pairs
+            .filter(|(name, _)| name.starts_with(PREFIX))
             // Tabs that start at the same moment can exceed the limit until the next start.
             .take(3 * MAX_FLOWS)
             .map(|(name, value)| FlowCookie {
@@ -82,12 +78,9 @@ impl<'a> FlowCookies<'a> {
     /// Stores a new flow, and evicts those that exceed the limits.
     pub fn add(&self, flow: &LoginFlow, value: &str) -> Vec<CookieChange> {
         let name = cookie_name(flow);
-        let mut changes = vec![
-            CookieChange::new(LATEST, value, FLOW_TTL_MS / 1_000),
-            CookieChange::new(&name, value, LIFETIME_S),
-        ];
+        let mut changes = vec![CookieChange::new(&name, value, LIFETIME_S)];
         let mut bytes = name.len() + value.len();
-        for (index, cookie) in self.0.iter().filter(|cookie| cookie.name != LATEST).enumerate() {
+        for (index, cookie) in self.0.iter().enumerate() {
             bytes += cookie.name.len() + cookie.value.len();
             if index + 1 >= MAX_FLOWS || bytes > MAX_BYTES {
                 changes.push(CookieChange::new(cookie.name, "", 0));
@@ -98,15 +91,9 @@ impl<'a> FlowCookies<'a> {
 
     /// Marks a flow as spent, so that its `state` redeems no further code.
     pub fn finish(&self, signer: &Signer, flow: &LoginFlow) -> Vec<CookieChange> {
-        let own = || self.0.iter().filter(|cookie| cookie.flow.as_ref() == Some(flow));
-        let mut changes = Vec::new();
-        if own().any(|cookie| cookie.name == LATEST) {
-            changes.push(CookieChange::new(LATEST, "", 0));
-        }
-        if let Some(spent) = own().find_map(|cookie| LoginFlow::spend(signer, cookie.value)) {
-            changes.push(CookieChange::new(&cookie_name(flow), &spent, LIFETIME_S));
-        }
-        changes
+        let mut own = self.0.iter().filter(|cookie| cookie.flow.as_ref() == Some(flow));
+        let spent = own.find_map(|cookie| LoginFlow::spend(signer, cookie.value));
+        Vec::from_iter(spent.map(|spent| CookieChange::new(&cookie_name(flow), &spent, LIFETIME_S)))
     }
 }
 

@@ -5,6 +5,7 @@ use super::{
     problem::{EdgeCode, Problem},
     trusted_proxies::Proxies,
 };
+use crate::dto::deprecated;
 use auction::{AuctionId, Id, Reason};
 use axum::{
     body::{Bytes, to_bytes},
@@ -13,6 +14,7 @@ use axum::{
 };
 use serde::de::DeserializeOwned;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use utoipa::ToSchema;
 
 /// The settings that the extractors read from the router's state.
 #[derive(Clone)]
@@ -166,14 +168,38 @@ impl<S: AsRef<ExtractorConfig> + Send + Sync, T: DeserializeOwned> FromRequest<S
     }
 }
 
+/// A [`Json`] body that may have the old names which [`deprecated`] lists for its schema.
+pub struct RenamedJson<T>(pub T);
+
+impl<S: AsRef<ExtractorConfig> + Send + Sync, T: DeserializeOwned + ToSchema> FromRequest<S> for RenamedJson<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<RenamedJson<T>, Problem> {
+        let bytes = json_bytes(request, state.as_ref().body_max).await?;
+        let renamed = deprecated::rename_request(&T::name(), &bytes).map_err(|field| {
+            let why = format!("differs from `{0}`; send only `{0}`", field.current);
+            Problem::reason(Reason::Invalid).with_field(field.old, why)
+        })?;
+        parse_json(renamed.as_deref().unwrap_or(&bytes)).map(RenamedJson)
+    }
+}
+
 /// What [`Json`] does, for a route that has a size limit of its own.
 pub async fn json_body<T: DeserializeOwned>(request: Request, max_bytes: usize) -> Result<T, Problem> {
+    parse_json(&json_bytes(request, max_bytes).await?)
+}
+
+async fn json_bytes(request: Request, max_bytes: usize) -> Result<Bytes, Problem> {
     let json = has_content_type(request.headers(), "application/json");
     let bytes = body(request, max_bytes).await?;
     if !json && !bytes.is_empty() {
         return Err(Problem::edge(EdgeCode::Unsupported).with_detail("send application/json"));
     }
-    let bytes: &[u8] = if bytes.is_empty() { b"{}" } else { &bytes };
+    Ok(bytes)
+}
+
+fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
+    let bytes = if bytes.is_empty() { b"{}" } else { bytes };
     // Serde would also accept an array as a struct, field by field.
     if bytes.trim_ascii_start().first() != Some(&b'{') {
         let parsed = serde_json::from_slice::<serde::de::IgnoredAny>(bytes);

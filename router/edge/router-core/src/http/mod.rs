@@ -1,16 +1,15 @@
-//! HTTP plumbing shared by all features: extractors, error responses, pagination, ETags, ranges and static files.
+//! HTTP plumbing shared by all features: extractors, error responses, cookies, pagination, ETags, ranges and static files.
 
+pub mod cookies;
 pub mod etag;
 pub mod extract;
 pub mod pagination;
 pub mod problem;
 pub mod public_json;
 pub mod range;
-pub mod renamed_routes;
-pub mod renamed_variants;
 pub mod route_table;
 pub mod static_files;
 pub mod text;
 pub mod trusted_proxies;
 
-pub use extract::{AuctionPath, IdempotencyKey, Json, Peer, query};
+pub use extract::{AuctionPath, IdempotencyKey, Json, Peer, RenamedJson, query};

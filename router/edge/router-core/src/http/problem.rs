@@ -7,8 +7,7 @@ mod codes;
 mod operations;
 mod responses;
 
-use super::renamed_variants;
-use crate::dto::VerdictBody;
+use crate::dto::{VerdictBody, verdict_body};
 use auction::rules::terms::ValidationError;
 use auction::{Reason, Verdict};
 use axum::{
@@ -193,12 +192,10 @@ impl Problem {
     pub fn json(error: &serde_json::Error) -> Problem {
         // serde_json calls `1e400` a syntax error, but it is valid JSON that is out of range for every field.
         let out_of_range = error.to_string().starts_with("number out of range");
-        match error.classify() {
-            _ if out_of_range => Problem::reason(Reason::Invalid).with_detail(error.to_string()),
-            serde_json::error::Category::Data => {
-                Problem::reason(Reason::Invalid).with_detail(renamed_variants::without_old_values(error.to_string()))
-            }
-            _ => Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string()),
+        if out_of_range || error.is_data() {
+            Problem::reason(Reason::Invalid).with_detail(error.to_string())
+        } else {
+            Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string())
         }
     }
 }
@@ -208,7 +205,7 @@ impl From<&Verdict> for Problem {
     fn from(verdict: &Verdict) -> Problem {
         let reason = verdict.outcome.err().unwrap_or(Reason::Invalid);
         Problem {
-            verdict: Some(Box::new(verdict.into())),
+            verdict: Some(Box::new(verdict_body(verdict))),
             ..Problem::reason(reason)
         }
     }

@@ -4,7 +4,6 @@
 //! A table needs no application state, so `rushroom openapi` builds it without a node. Each `routes!` names one
 //! handler: given several with different paths, utoipa-axum would mount all of them at every one of those paths.
 
-use super::renamed_routes;
 use axum::{Router, routing::MethodRouter};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
 
@@ -68,15 +67,9 @@ impl RouteGroups<Router> {
     }
 }
 
-/// Mounts each route at its path, and at its deprecated path if it has one.
+/// Mounts each route at its path.
 pub fn mount<S: Clone + Send + Sync + 'static>(list: Vec<UtoipaMethodRouter<S>>) -> OpenApiRouter<S> {
-    list.into_iter().fold(OpenApiRouter::default(), |mut router, route| {
-        let (_, described, methods) = &route;
-        for old_path in described.paths.keys().filter_map(|path| renamed_routes::old_path(path)) {
-            router = router.route(old_path, methods.clone());
-        }
-        router.routes(route)
-    })
+    list.into_iter().fold(OpenApiRouter::default(), OpenApiRouter::routes)
 }
 
 /// Adds a protocol's `OPTIONS` handler at a route's path. It is not an operation of the description.

@@ -9,7 +9,6 @@ pub mod home_shard;
 pub mod ids;
 pub mod polling;
 pub mod rate_limit;
-pub mod renamed_fields;
 pub mod shared_cache;
 pub mod text;
 pub mod time;

@@ -12,68 +12,39 @@ use commerce_types::ids::RoomId;
 use futures_util::{StreamExt, stream};
 use router_auth::{AuthUser, User};
 use router_core::{
-    dto::{Amount, AuctionBody},
+    dto::{Amount, AuctionBody, Bidder, BidderApproval, BidderBody},
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, RenamedJson,
         problem::{EdgeCode, Problem, Problems},
     },
     ports::Freshness,
-    util::{ids::base32, renamed_fields::with_standard_names},
+    util::ids::base32,
 };
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// Auctions updated concurrently when a user is banned site-wide.
 const MAX_CONCURRENT_UPDATES: usize = 32;
 
-/// Whether a bidder has requested approval, is approved or is banned.
-#[derive(Serialize, ToSchema)]
-#[serde(rename_all = "lowercase")]
-enum BidderApproval {
-    Asked,
-    Admitted,
-    Barred,
-}
-
-/// A bidder's approval status.
-#[derive(Serialize, ToSchema)]
-#[schema(as = Bidder)]
-pub(crate) struct BidderFields {
-    /// The bidder's id.
-    who: String,
-    standing: BidderApproval,
-    /// The bidder's bid limit. Absent if unlimited.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    up_to: Option<u64>,
-}
-
-with_standard_names! {
-    /// A bidder's approval status.
-    pub(crate) struct BidderRow(BidderFields) {
-        status: BidderApproval = standing,
-    }
-}
-
 /// The bidders visible to the caller.
 #[derive(Serialize, ToSchema)]
 #[schema(as = Bidders)]
 pub struct BiddersBody {
-    items: Vec<BidderRow>,
+    items: Vec<BidderBody>,
 }
 
-fn row(who: &Id, standing: ApprovalStatus) -> BidderRow {
-    let (standing, up_to) = match standing {
+fn row(who: &Id, status: ApprovalStatus) -> BidderBody {
+    let (status, up_to) = match status {
         ApprovalStatus::Requested => (BidderApproval::Asked, None),
         ApprovalStatus::Approved { up_to } => {
             (BidderApproval::Admitted, Some(up_to).filter(|up_to| *up_to < MONEY_MAX))
         }
         ApprovalStatus::Banned { .. } => (BidderApproval::Barred, None),
     };
-    BidderRow(BidderFields {
+    BidderBody(Bidder {
         who: who.into(),
-        standing,
+        status,
         up_to,
     })
 }
@@ -87,7 +58,7 @@ async fn visible_bidders(
     let staff = user.rights.has(Rights::OPERATOR) || user.rights.has(Rights::MODERATOR);
     let all = staff || user.id == view.definition.seller;
     let visible = view.bidders.iter().filter(|(who, _)| all || *who == user.id);
-    let items = visible.map(|(who, standing)| row(who, *standing)).collect();
+    let items = visible.map(|(who, status)| row(who, *status)).collect();
     Ok(axum::Json(BiddersBody { items }))
 }
 
@@ -115,7 +86,7 @@ pub(crate) async fn request_approval(
     // A redundant request would change nothing, but would be stored for the lifetime of the auction.
     let before = visible_bidders(&state, &auction, &user).await?;
     let own = before.items.iter().find(|row| row.who == user.id.as_str());
-    if own.is_some_and(|row| !matches!(row.standing, BidderApproval::Barred)) {
+    if own.is_some_and(|row| !matches!(row.status, BidderApproval::Barred)) {
         return Ok(before);
     }
     submit_action(&state, &user, auction.clone(), key, Action::RequestApproval).await?;
@@ -139,24 +110,6 @@ pub enum StatusRequest {
     None {},
 }
 
-/// A [`StatusRequest`] whose tag may have its deprecated name, `standing`. serde has no alias for a tag.
-#[derive(Deserialize)]
-#[serde(try_from = "Map<String, Value>")]
-pub struct StatusBody(StatusRequest);
-
-impl TryFrom<Map<String, Value>> for StatusBody {
-    type Error = serde_json::Error;
-
-    fn try_from(mut fields: Map<String, Value>) -> Result<StatusBody, serde_json::Error> {
-        if !fields.contains_key("status")
-            && let Some(status) = fields.remove("standing")
-        {
-            fields.insert("status".into(), status);
-        }
-        serde_json::from_value(Value::Object(fields)).map(StatusBody)
-    }
-}
-
 /// Approve or ban a bidder. Earlier bids stay valid.
 ///
 /// Approving a bidder lifts their limit for new bidders on this lot. It also lets a user on the seller's `barred` list
@@ -169,11 +122,11 @@ pub async fn set_status(
     Path((auction, who)): Path<(String, String)>,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
-    Json(StatusBody(request)): Json<StatusBody>,
+    RenamedJson(request): RenamedJson<StatusRequest>,
 ) -> Result<axum::Json<BiddersBody>, Problem> {
     let auction = Id::parse(&auction).ok_or_else(|| Problem::reason(Reason::NotFound))?;
     let who = Id::parse(&who).ok_or_else(|| Problem::reason(Reason::Invalid).with_field("who", "must be a user id"))?;
-    let standing = match request {
+    let status = match request {
         StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
             up_to: match up_to {
                 None => MONEY_MAX,
@@ -188,10 +141,7 @@ pub async fn set_status(
         &user,
         auction.clone(),
         key,
-        Action::SetApproval {
-            bidder: who,
-            status: standing,
-        },
+        Action::SetApproval { bidder: who, status },
     )
     .await?;
     visible_bidders(&state, &auction, &user).await

@@ -22,9 +22,9 @@ use commerce_shows::pre_bids;
 use input::{AuctionInput, to_definition};
 use router_auth::{AuthUser, Bidder, User};
 use router_core::{
-    dto::{Amount, AuctionBody, VerdictBody},
+    dto::{Amount, AuctionBody, VerdictBody, verdict_body},
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, Json, RenamedJson,
         etag::header_tags,
         extract::trace_parent,
         problem::{EdgeCode, Problem, Problems},
@@ -155,7 +155,7 @@ pub(crate) async fn create(
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
     params: Result<Query<ShardQuery>, QueryRejection>,
-    Json(input): Json<AuctionInput>,
+    RenamedJson(input): RenamedJson<AuctionInput>,
 ) -> Result<Response, Problem> {
     if !user.rights.has(Rights::SELLER) {
         return Err(Problem::reason(Reason::Auth).with_detail("only sellers create auctions"));
@@ -197,7 +197,7 @@ pub(crate) async fn edit(
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
     headers: HeaderMap,
-    Json(edit): Json<AuctionEdit>,
+    RenamedJson(edit): RenamedJson<AuctionEdit>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     let version_required = || Problem {
         status: StatusCode::PRECONDITION_REQUIRED.as_u16(),
@@ -468,7 +468,7 @@ pub(crate) async fn bid(
         }
     };
     match verdict.outcome {
-        Ok(()) => Ok(axum::Json((&verdict).into())),
+        Ok(()) => Ok(axum::Json(verdict_body(&verdict))),
         Err(auction::Reason::Suspended) => Err(Problem::from(&verdict)
             .with_detail("GET /api/v1/me/bidding has the cause: an unpaid failed charge, strikes, or a shared card")),
         Err(_) => Err(Problem::from(&verdict)),

@@ -354,7 +354,8 @@ pub(crate) async fn export(
 /// stream), the revealed maximum bids, and the points where its history was truncated.
 fn head(state: &AuctionsState, view: &AuctionView) -> serde_json::Value {
     // Verifiers reject unknown fields, so the export has only the names of release 0.1.0.
-    let mut auction = serde_json::json!(auction_body(&state.routes, view).0);
+    let stored = router_core::records::stored_auction(&auction_body(&state.routes, view));
+    let mut auction: serde_json::Value = serde_json::from_str(&stored).unwrap_or_default();
     if let Some(fields) = auction.as_object_mut() {
         for field in [
             "shard",

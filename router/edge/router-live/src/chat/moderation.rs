@@ -11,7 +11,7 @@ use router_core::{
     audit_text,
     dto::ChatSettingsBody,
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, RenamedJson,
         problem::{EdgeCode, Problem, Problems},
         query,
     },
@@ -54,11 +54,11 @@ fn to_command(
     };
     Ok(match action {
         api::ModerationAction::Slow { s } => rule(ModerationAction::SlowMode { interval_s: s }),
-        api::ModerationAction::Quiet { who, minutes } => rule(ModerationAction::Mute {
+        api::ModerationAction::Mute { who, minutes } => rule(ModerationAction::Mute {
             user: person(&who)?,
             duration_ms: u64::from(minutes) * 60_000,
         }),
-        api::ModerationAction::Host { who, is } => rule(ModerationAction::SetModerator {
+        api::ModerationAction::Moderator { who, is } => rule(ModerationAction::SetModerator {
             user: person(&who)?,
             enabled: is,
         }),
@@ -70,7 +70,7 @@ fn to_command(
         api::ModerationAction::Pin { text } => rule(ModerationAction::Pin {
             text: router_auth::text::CleanText::new(&text).into_string(),
         }),
-        api::ModerationAction::Word { word, is } => rule(ModerationAction::BanWord {
+        api::ModerationAction::BanWord { word, is } => rule(ModerationAction::BanWord {
             word: parse_word(&word)?,
             enabled: is,
         }),
@@ -130,7 +130,7 @@ pub async fn moderate(
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
     params: Result<Query<ModerationQuery>, QueryRejection>,
-    Json(request): Json<api::ModerationAction>,
+    RenamedJson(request): RenamedJson<api::ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     state.limits.check_command(&user)?;
     state.sellers.check_moderator(&state.rooms, &auction, &user).await?;

@@ -7,7 +7,7 @@ use marketplace::item_media::{ItemMedia, JobStatus};
 use placement::NodeId;
 use router_auth::{User, visibility::read_visible};
 use router_core::{
-    dto::{MediaBody, MediaInfoBody},
+    dto::MediaBody,
     http::problem::{EdgeCode, Problem},
     ports::Freshness,
     util::{shared_cache::SharedCache, time::wall_ms},
@@ -137,10 +137,7 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
                 why: (!why.is_empty()).then(|| why.to_owned()),
                 limit: media_store::describe_limit(&media.detail),
                 at: base_url(state, host, auction, &media.id),
-                shown: is_ready
-                    .then(|| serde_json::from_str(&media.detail).ok())
-                    .flatten()
-                    .map(MediaInfoBody),
+                shown: is_ready.then(|| serde_json::from_str(&media.detail).ok()).flatten(),
             }
         });
     items.collect()
@@ -148,8 +145,7 @@ pub(super) fn bodies(state: &ItemMediaState, auction: &Id, gallery: &[ItemMedia]
 
 /// The base URL of an image's or video's files, signed if URLs expire.
 fn base_url(state: &ItemMediaState, host: &str, auction: &Id, media: &Id) -> String {
-    // CDNs are configured to fetch and cache this prefix, so URLs use it instead of `/item-media/`.
-    let plain = format!("{}/goods/{auction}/{media}", host.trim_end_matches('/'));
+    let plain = format!("{}/item-media/{auction}/{media}", host.trim_end_matches('/'));
     let period_ms = u64::from(state.options.signed_url_hours) * 3_600_000;
     if period_ms == 0 {
         return plain;

@@ -211,7 +211,7 @@ pub(crate) async fn cover(
 /// Get a file of an image or video.
 ///
 /// Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
-/// never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
+/// never change.
 #[utoipa::path(get, path = "/item-media/{id}/{media}/{file}", tag = "item_media",
     params(("id" = String, Path), ("media" = String, Path), ("file" = String, Path)),
     responses((status = 200, content_type = "image/webp"), (status = 206), (status = 304), Problems<403, 404, 416>))]

@@ -23,7 +23,7 @@ use router_core::{
     },
     playback::{Clip, Part, codecs, hls_plays, metadata_box, sold},
     ports::{Recording, Segment},
-    viewer_state::{ClipBody, ClipFields, ClipPart},
+    viewer_state::{ClipBody, ClipPart},
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -108,7 +108,7 @@ pub(super) fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Cli
         bytes: segment.bytes,
         sha256: segment.sha256.clone(),
     };
-    ClipBody(ClipFields {
+    ClipBody {
         stream: recording.stream.clone(),
         node: recording.node,
         playlist: path(auction, &recording.stream, "sale.m3u8"),
@@ -117,11 +117,11 @@ pub(super) fn clip_body(auction: &AuctionId, (recording, clip): (&Recording, Cli
         sold_at_ms: clip.moment_us / 1_000,
         moment_ms: clip.moment_us.saturating_sub(start_us) / 1_000,
         duration_ms: length_ms(&clip.segments),
-        whole: clip.complete,
+        complete: clip.complete,
         lossy: clip.lossy,
         codecs: codecs(recording, &clip.segments),
         parts: clip.segments.iter().map(part).collect(),
-    })
+    }
 }
 
 /// Get the receipt of a sale, with its final bids and a clip of the close.

@@ -30,7 +30,7 @@ use router_auth::{
 };
 use router_core::{
     http::{
-        AuctionPath, Json, Peer,
+        AuctionPath, Peer, RenamedJson,
         extract::{body, has_content_type, query, trace_parent},
         problem::{Cause, EdgeCode, Problem, Problems},
     },
@@ -430,8 +430,6 @@ pub(crate) struct LayerChoice {
     /// The display height in device pixels. Selects the smallest layer that is at least this high.
     #[schema(maximum = 65_535)]
     max_height: Option<u16>,
-    /// The deprecated name of `max_height`.
-    rows: Option<u16>,
     /// A layer's RID. Mutually exclusive with `max_height`.
     name: Option<String>,
 }
@@ -443,11 +441,11 @@ pub(crate) struct LayerChoice {
 pub(crate) async fn select_layer(
     State(state): State<Arc<VideoState>>,
     Path(id): Path<String>,
-    Json(action): Json<LayerChoice>,
+    RenamedJson(request): RenamedJson<LayerChoice>,
 ) -> Result<StatusCode, Problem> {
-    let choice = match (action.max_height.or(action.rows), action.name) {
+    let choice = match (request.max_height, request.name) {
         (None, None) => LayerLimit::Best,
-        (Some(rows), None) => LayerLimit::MaxHeight(rows),
+        (Some(height), None) => LayerLimit::MaxHeight(height),
         (None, Some(name)) => LayerLimit::Layer(name),
         (Some(_), Some(_)) => {
             return Err(Problem::edge(EdgeCode::BadRequest).with_detail("max_height or name, not both"));

@@ -6,7 +6,7 @@ use axum::{extract::State, http::StatusCode};
 use marketplace::account::{AccountOp, PushSubscription};
 use router_auth::{AuthUser, refresh_token::RefreshToken};
 use router_core::http::{
-    Json,
+    RenamedJson,
     problem::{EdgeCode, Problem, Problems},
 };
 use serde::{Deserialize, Serialize};
@@ -50,7 +50,6 @@ pub(crate) struct Subscription {
 #[schema(as = PushRequest)]
 pub(crate) struct SubscribeRequest {
     /// The session's refresh token, which identifies the browser. It is not consumed.
-    #[serde(alias = "key")]
     refresh_token: String,
     /// `null` unsubscribes.
     to: Option<Subscription>,
@@ -73,7 +72,7 @@ pub(crate) struct SubscribeRequest {
 pub(crate) async fn subscribe(
     State(state): State<Arc<PushService>>,
     AuthUser(user): AuthUser,
-    Json(request): Json<SubscribeRequest>,
+    RenamedJson(request): RenamedJson<SubscribeRequest>,
 ) -> Result<StatusCode, Problem> {
     let refresh_token = RefreshToken::parse(&state.signer, &request.refresh_token)?;
     if refresh_token.account != user.id {

@@ -20,7 +20,7 @@ use router_core::{
         problem::{EdgeCode, Problem, Problems},
         query,
     },
-    records::add_standard_names,
+    records::{served_auction, stored_auction},
     util::shared_cache::SharedCache,
 };
 use router_history::archive_unavailable;
@@ -266,7 +266,7 @@ async fn page(
     let mut bodies = bodies.into_iter();
     let found = hits.into_iter().filter_map(|hit| {
         let body = hit.body.or_else(|| bodies.next().flatten())?;
-        let (at_ms, auction) = (hit.at_ms, RawValue::from_string(add_standard_names(body)).ok()?);
+        let (at_ms, auction) = (hit.at_ms, RawValue::from_string(served_auction(body)).ok()?);
         Some(SearchResult { at_ms, auction })
     });
     let next = next.map(|(at_ms, id)| encode_cursor(at_ms, &id));
@@ -301,8 +301,8 @@ async fn hit(
         };
         let price = Some(view.price);
         let is_match = plan.matches(&SearchFields { price, ..fields }, phase);
-        let body = is_match.then(|| serde_json::to_string(&auction_body(&state.routes, view).0).ok());
-        (is_match, body.flatten())
+        let body = is_match.then(|| stored_auction(&auction_body(&state.routes, view)));
+        (is_match, body)
     } else {
         // The auction closed since the list was read, or is no longer visible.
         let ended = lists.bodies(vec![String::from(&*entry.auction)]).await?;

@@ -5,7 +5,7 @@ use router_auth::{AuthUser, Caller};
 use router_core::{
     dto::ChatSettingsBody,
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, RenamedJson,
         problem::{Problem, Problems},
     },
 };
@@ -70,7 +70,7 @@ pub(crate) async fn moderate(
     user: AuthUser,
     key: IdempotencyKey,
     params: Result<Query<moderation::ModerationQuery>, QueryRejection>,
-    action: Json<api::ModerationAction>,
+    action: RenamedJson<api::ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     moderation::moderate(state, show, user, key, params, action).await
 }
@@ -84,7 +84,7 @@ pub(crate) async fn set_bidder_status(
     path: Path<(String, String)>,
     user: AuthUser,
     key: IdempotencyKey,
-    status: Json<bidders::StatusBody>,
+    status: RenamedJson<bidders::StatusRequest>,
 ) -> Result<axum::Json<bidders::BiddersBody>, Problem> {
     bidders::set_status(state, path, user, key, status).await
 }

@@ -6,7 +6,7 @@
 use auction::{AuctionId, FeedPosition, Id, Money, Reason, ShardTime, money::MONEY_MAX};
 use commerce_types::ids::RoomId;
 use router_core::{
-    dto::{Amount, REACTIONS},
+    dto::{Amount, REACTIONS, deprecated},
     http::problem::Problem,
 };
 use router_live::room::Mode;
@@ -145,7 +145,7 @@ fn parse_fields(mut fields: Fields) -> Result<ClientCommand, &'static str> {
             Some(Value::String(media)) if (1..=128).contains(&media.len()) => Ok(ClientCommand::Capture { media }),
             _ => Err("capture needs the name of a media session"),
         },
-        Some("latency" | "seen") => match fields.remove("legs") {
+        Some("latency" | deprecated::LATENCY_FRAME) => match fields.remove("legs") {
             Some(Value::Object(legs)) => Ok(ClientCommand::Latency { legs }),
             _ => Err("latency needs legs"),
         },

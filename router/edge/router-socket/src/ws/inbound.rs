@@ -16,7 +16,7 @@ use router_auth::{
     visibility::{authorize_read, authorize_view},
 };
 use router_core::{
-    dto::VerdictBody,
+    dto::{VerdictBody, verdict_body},
     frames::{ServerFrame, encode},
     http::problem::{EdgeCode, Problem},
     ports::{ChatMessage, Freshness},
@@ -225,7 +225,7 @@ impl Session {
         };
         let destination = self.user.as_ref().and_then(|user| user.ships_to.clone());
         if let Some(local) = self.state.submitter.local_verdict(&command, destination.as_ref()) {
-            let local = verdict(&command.auction, &id, Ok(VerdictBody::from(&local)));
+            let local = verdict(&command.auction, &id, Ok(verdict_body(&local)));
             self.replies.push_without_wake(local);
             return Flow::Continue;
         }
@@ -320,7 +320,7 @@ pub struct SocketBid {
 
 impl VerdictReceiver for SocketBid {
     fn receive(self, bid: &Command, outcome: Result<Verdict, Problem>) {
-        let frame = verdict(&bid.auction, &self.id, outcome.map(|v| VerdictBody::from(&v)));
+        let frame = verdict(&bid.auction, &self.id, outcome.map(|v| verdict_body(&v)));
         // The client may bid again as soon as it has the verdict.
         drop(self.in_flight);
         self.replies.push(frame);

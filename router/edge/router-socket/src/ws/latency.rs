@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   page: capture {media} --> edge: the RTP timestamp being captured now, and the delay to this node
-//!   page: seen {legs}     --> one histogram per stage
+//!   page: latency {legs}  --> one histogram per stage
 //! ```
 //!
 //! The page maps each frame's RTP timestamp to the edge's clock, which it tracks with pings. Its reports are untrusted:
@@ -20,15 +20,7 @@ use serde_json::{Map, Value};
 use std::time::Duration;
 
 /// Optional client frames and fields, advertised in `hello` so that a page never sends them to an older edge.
-pub(super) const CAPABILITIES: &[&str] = &[
-    "capture",
-    "latency",
-    "seen",
-    "react",
-    "watch",
-    "viewer-state",
-    "summary",
-];
+pub(super) const CAPABILITIES: &[&str] = &["capture", "latency", "react", "watch", "viewer-state", "summary"];
 /// The measured stages, their sum (`whole`), and the age of the frame on screen at the close (`hammer`).
 const LEGS: [&str; 8] = [
     "uplink", "hops", "receive", "buffer", "decode", "display", "whole", "hammer",

@@ -231,7 +231,6 @@ impl Session {
             demo: self.state.options.demo,
             release: router_core::RELEASE,
             capabilities: latency::CAPABILITIES,
-            hears: latency::CAPABILITIES,
         });
     }
 

@@ -115,7 +115,7 @@ fn decode(record: &Record) -> Option<ChatMessage> {
         name: stored.name,
         text: stored.text,
         event: None,
-        is_announcement: stored.loud,
+        is_announcement: stored.announcement,
         at_ms: stored.at_ms,
     })
 }

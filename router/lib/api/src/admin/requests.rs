@@ -67,7 +67,6 @@ pub enum MapChange {
         hours: Option<u64>,
     },
     /// Removes an override.
-    #[serde(rename = "lift", alias = "clear_override")]
     ClearOverride {
         /// Shard id.
         shard: u32,
@@ -84,7 +83,6 @@ pub enum MapChange {
     /// Pauses rebalancing.
     Pause {},
     /// Resumes rebalancing.
-    #[serde(rename = "go", alias = "resume_rebalance")]
     ResumeRebalance {},
     /// Raises the cluster version.
     Upgrade {
@@ -189,6 +187,6 @@ pub struct ShardRecovery {
     /// The reason for discarding the other replicas.
     pub force: Option<String>,
     /// Accepts the loss of closed auctions whose records are unreadable.
-    #[serde(rename = "give_up_unreadable", alias = "drop_unreadable", default)]
+    #[serde(default)]
     pub drop_unreadable: bool,
 }

@@ -61,9 +61,6 @@ pub(crate) struct AuctionInput {
     /// An earlier auction of the same seller that this one relists.
     #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
     relist_of: Option<String>,
-    /// The deprecated name of `relist_of`. It is not a serde alias, because a client may send back an auction that it
-    /// read, which has both. It takes precedence, because an older client changes only this one.
-    again_of: Option<String>,
     /// Creates the draft for this rehearsal of yours, which takes no other lots. Not allowed with an `id` or a `shard`,
     /// and ignored by an edit.
     #[schema(pattern = "^[A-Za-z0-9_-]{1,64}$")]
@@ -80,10 +77,7 @@ impl AuctionInput {
     /// Converts the input. Rejects only unrepresentable values, because the `auction` crate validates the bounds.
     pub(in crate::auctions) fn definition(self, seller: &User) -> Result<Definition, Problem> {
         let invalid = |field: &str, why: &str| Problem::reason(Reason::Invalid).with_field(field, why);
-        let relisted = |id: Option<String>| {
-            id.map(|id| Id::parse(&id).ok_or_else(|| invalid("relist_of", "must be an auction id")))
-                .transpose()
-        };
+        let relisted = |id: String| Id::parse(&id).ok_or_else(|| invalid("relist_of", "must be an auction id"));
         let start_price = money("start_price", self.start_price)?;
         let increments = match self.increments {
             Some(rows) => rows
@@ -121,7 +115,7 @@ impl AuctionInput {
                 approval: self.approval,
                 vetting: None,
             },
-            relist_of: relisted(self.again_of)?.or(relisted(self.relist_of)?),
+            relist_of: self.relist_of.map(relisted).transpose()?,
         })
     }
 }
