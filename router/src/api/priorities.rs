@@ -66,9 +66,7 @@ fn class_of_read(area: &str, id: &str, action: &str) -> Class {
         // The page that needs these was admitted, and would stay blank without them.
         ("assets" | "themes", ..) => Class::Order,
         ("orders", "", _) => Class::Read,
-        ("orders" | "checkout", ..) | ("auctions", _, "order") | ("me", "wallet", _) | ("payments", _, "forms") => {
-            Class::Order
-        }
+        ("orders" | "checkout", ..) | ("me", "wallet", _) | ("payments", _, "forms") => Class::Order,
         ("ws", ..) => Class::Join,
         _ => Class::Read,
     }
@@ -87,7 +85,7 @@ fn class_of_write(area: &str, id: &str, action: &str, rest: &str) -> Class {
         ("shows", _, "lots", _) | ("auctions" | "shows", _, "bidders", _) if !rest.is_empty() => Class::Command,
         // A bidder whose token has expired cannot bid until it is refreshed.
         ("auctions", _, "bids" | "pre-bid" | "bidders", _) | ("auth", "refresh", ..) => Class::Bid,
-        ("orders" | "payments", ..) | ("auctions", _, "order", _) | ("me", "wallet" | "guests", ..) => Class::Order,
+        ("orders" | "payments", ..) | ("me", "wallet" | "guests", ..) => Class::Order,
         ("auth" | "whep" | "media", ..) | ("me", "consents", ..) => Class::Read,
         _ => Class::Listing,
     }

@@ -18,9 +18,7 @@ fn waits_for_provider(method: &Method, path: &str) -> bool {
     let mut parts = path.strip_prefix("/api/v1/").unwrap_or("").split('/');
     match [(); 3].map(|()| parts.next().unwrap_or("")) {
         ["payments", ..] | ["admin", "payments", _] => true,
-        ["orders", ..] | ["auctions", _, "order"] | ["me", "wallet" | "debt-payment" | "bank-account", _] => {
-            !method.is_safe()
-        }
+        ["orders", ..] | ["me", "wallet" | "debt-payment" | "bank-account", _] => !method.is_safe(),
         _ => false,
     }
 }

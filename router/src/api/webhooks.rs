@@ -17,10 +17,6 @@ pub(super) fn document(api: &mut Value) {
     for (body, data) in [AUCTION_STARTED, AUCTION_CLOSED, ORDER, PAYOUT] {
         schemas[body] = envelope(data);
     }
-    // The data holds these as strings, because its crate does not know the enums.
-    for (field, schema) in [("status", "OrderStatus"), ("state", "OrderState")] {
-        schemas[ORDER.1]["properties"][field] = reference(schema);
-    }
     let webhooks = &mut api["webhooks"];
     webhooks["auction.started"] = path_item("auction.started", "An auction started.", AUCTION_STARTED.0);
     webhooks["auction.closed"] = path_item("auction.closed", "An auction closed.", AUCTION_CLOSED.0);

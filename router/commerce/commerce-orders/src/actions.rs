@@ -1,4 +1,4 @@
-//! Reading an order and acting on it. Both order APIs end here.
+//! Reading an order and acting on it.
 //!
 //! A request finds the seller and the caller's ids concurrently, and then runs one operation: three sequential round
 //! trips between nodes, including the replication of the commit, whatever the number of lots.
@@ -160,8 +160,7 @@ pub async fn act(
     }
 }
 
-/// With a card processor, a payment is a charge of the saved card or a payment page. The first order API cannot return
-/// a page.
+/// With a card processor, a payment is a charge of the saved card or a payment page.
 async fn with_card(cx: &Context, caller: &Caller, action: Action) -> Result<Action> {
     let (uses_saved_card, amount) = match &action {
         _ if cx.ports.payments.charges().is_none() => return Ok(action),

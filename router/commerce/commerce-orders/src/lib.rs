@@ -78,7 +78,7 @@ pub use jobs::tax::FileTax;
 pub use order_model as model;
 pub use related::keys::key_names;
 pub use sales_totals::report as sales_report;
-pub use webhook_events::{first_api_status, holder, order_number};
+pub use webhook_events::{holder, order_number};
 
 use commerce_core::registry::Registry;
 use store::operations;

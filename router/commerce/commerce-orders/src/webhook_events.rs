@@ -4,7 +4,7 @@ use api::webhook::{ORDER_EVENT_TYPES, OrderEventData};
 use auction::AuctionId;
 use commerce_core::webhooks::WebhookEvent;
 use commerce_types::ids::base32;
-use order_model::{Event, EventKind, Line, LineIndex, LineState, Order, PaymentMethod, PaymentStatus};
+use order_model::{Event, EventKind, LineIndex, Order, PaymentMethod, PaymentStatus};
 
 /// The order number that people quote, such as `7K3M-9QXA-2B`. Each offer of a lot has its own.
 #[must_use]
@@ -20,15 +20,6 @@ pub fn order_number(auction: &AuctionId, offer: u32) -> String {
         base32(bits >> 40, 2)
     )
     .to_ascii_uppercase()
-}
-
-/// A line's state among the seven that release 0.2.0 had, which the field `status` keeps to.
-#[must_use]
-pub fn first_api_status(line: &Line) -> LineState {
-    match line.undisputed_state() {
-        state if state.is_ended() => LineState::Canceled,
-        state => state,
-    }
 }
 
 fn webhook_type(kind: EventKind) -> Option<&'static str> {
@@ -101,7 +92,6 @@ pub(crate) fn webhook_data(order: &Order, at: LineIndex, sequence: u64) -> Order
         auction: line.auction.as_str().to_owned(),
         number: order_number(&line.auction, line.offer),
         offer: line.offer,
-        status: first_api_status(line).as_str().to_owned(),
         state: Some(line.state().as_str().to_owned()),
         seller: order.seller.as_str().to_owned(),
         buyer: line.buyer.as_str().to_owned(),
@@ -142,7 +132,7 @@ mod tests {
         ids::fixed_id,
         tax::{TaxSettings, TaxedSeller},
     };
-    use order_model::SaleTerms;
+    use order_model::{Line, SaleTerms};
 
     #[test]
     fn no_amount_is_due_until_its_tax_is_known() {

@@ -107,7 +107,7 @@ pub enum Action {
         /// The amount that the buyer saw.
         amount: Option<u64>,
     },
-    /// The `pay` step of the first order API: pays or reports a payment, even before checkout.
+    /// Pays or reports a payment, even before checkout. Only an edge of the previous release sends it.
     PayWithoutCheckout {
         /// The provider's id of the payment method.
         method: String,
@@ -144,16 +144,16 @@ pub enum Action {
     },
     /// The parcel has arrived.
     ConfirmDelivery,
-    /// The `settle` step of the first order API: this lot is paid and has been handed over, with or without shipping.
+    /// This lot has been handed over, with or without shipping. Only an edge of the previous release sends it.
     Settle,
     /// Ends the sale of this lot: as `Decline` if it is unpaid, and otherwise as `Refund`. A buyer can end a paid sale
     /// only if it was not shipped in time.
     Cancel,
-    /// The buyer ends an unpaid sale.
+    /// The buyer ends an unpaid sale. Only an edge of the previous release sends it.
     Decline,
     /// Ends an unpaid sale whose deadline has passed.
     EndOverdue,
-    /// Ends a sale whose payment the seller has, or accepts as reported.
+    /// Ends a sale whose payment the seller has, or accepts as reported. Only an edge of the previous release sends it.
     Refund,
     /// As `Refund`, but also after the delivery.
     RefundInFull,

@@ -186,7 +186,7 @@ async fn read_row(
     };
     let sold = view.phase == Phase::Closed(Outcome::Sold);
     let order = if sold {
-        match state.orders.first_api_order(id, user).await {
+        match state.orders.summary(id, user).await {
             // A row without its order would make a purchase look like a lost auction.
             Err(problem) if problem.status >= 500 => return Err(Some(String::from(id))),
             read => read.ok(),

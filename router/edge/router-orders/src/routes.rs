@@ -24,17 +24,17 @@ fn table() -> RouteTable<RouteState> {
 }
 
 /// Routes for checkout, payment and shipping.
+#[expect(deprecated, reason = "the previous release's page reads one of them")]
 fn order_routes() -> Routes {
     use crate::orders::{
-        actions, checkout, details, export, guests, handlers, ledger, lists, offers, parcels, settings, staff,
+        actions, checkout, details, export, guests, ledger, lists, offers, parcels, previous_page, settings, staff,
     };
     mount(vec![
-        routes!(handlers::order),
-        routes!(handlers::advance),
+        routes!(previous_page::get),
         routes!(details::get_order),
         routes!(details::history),
         routes!(parcels::receipt::get),
-        routes!(lists::first_api_list),
+        routes!(lists::summaries),
         routes!(lists::purchases),
         routes!(lists::sales),
         routes!(crate::sale_terms::sale_terms),

@@ -75,10 +75,9 @@ pub struct OrderEventData {
     pub number: String,
     /// 1 for the winner, and one more for each second-chance offer.
     pub offer: u32,
-    /// The order's progress, in the values of release 0.2.0.
-    pub status: String,
     /// The order's state. Absent from events that release 0.2.0 queued.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(schema_with = crate::order::state_schema))]
     pub state: Option<String>,
     /// The seller's id.
     pub seller: String,

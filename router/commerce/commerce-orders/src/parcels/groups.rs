@@ -33,7 +33,7 @@ impl Amounts {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum GroupKey {
     Parcel(usize),
-    /// A line that was paid through the first order API without a checkout. It ships alone.
+    /// A line that was paid without a checkout. It ships alone.
     Single(usize),
     AwaitingCheckout,
     Ended,

@@ -2,7 +2,7 @@
 //! cancellation or a second-chance offer does not change.
 
 use super::{Amounts, LotGroup, order_ids_of, own_show};
-use crate::{first_api_status, guests::party_ids, store};
+use crate::{guests::party_ids, store};
 use auction::{AuctionId, Id, Money};
 use commerce_core::context::{Context, Operation, Transaction};
 use commerce_types::{error::Result, ids::ShowId};
@@ -55,7 +55,7 @@ impl Recap {
             offer: line.offer,
             buyer: line.buyer.clone(),
             price: line.price.get(),
-            status: first_api_status(line),
+            status: line.coarse_state(),
             is_disputed: line.state() == LineState::Disputed,
         }));
         for group in LotGroup::all_of(order).iter().filter(|group| !group.is_ended()) {

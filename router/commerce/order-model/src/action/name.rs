@@ -3,6 +3,7 @@
 use super::{Action, ReturnStep, Role};
 use crate::state::Money;
 use commerce_types::address::Address;
+use marketplace::order::PAYMENT_PERIOD_MS;
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
@@ -134,9 +135,12 @@ impl ActionName {
             Self::ReceiveReturn => alone(ReturnStep::Receive),
             Self::AcceptReturn => alone(ReturnStep::Accept),
             Self::CloseReturn => alone(ReturnStep::Close),
+            Self::SetDeadline => Action::SetDeadline {
+                for_ms: *PAYMENT_PERIOD_MS.start(),
+            },
             // The page offers `Cancel`, which covers these.
             Self::Decline | Self::EndOverdue | Self::Refund => return None,
-            Self::MarkPaid | Self::Settle | Self::SetDeadline | Self::Internal => return None,
+            Self::MarkPaid | Self::Settle | Self::Internal => return None,
         })
     }
 }

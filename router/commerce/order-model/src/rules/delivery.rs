@@ -104,7 +104,7 @@ pub(crate) fn settle(draft: &mut Draft<'_>, line: LineIndex) -> Result<()> {
     Ok(())
 }
 
-/// The first order API has no step to confirm a direct payment. Settling or refunding a lot implies that its share
+/// A direct payment with `is_pay_step` needs no confirmation. Settling or refunding a lot implies that its share
 /// arrived, and says nothing about the other lots of the payment.
 pub(crate) fn accept_pay_step(draft: &mut Draft<'_>, line: LineIndex) {
     let order = &draft.order;

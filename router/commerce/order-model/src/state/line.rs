@@ -242,6 +242,15 @@ impl Line {
         self.progress.stage.parts().0
     }
 
+    /// The state for summaries: it looks through a dispute, and any sale that has ended is `Canceled`.
+    #[must_use]
+    pub fn coarse_state(&self) -> LineState {
+        match self.undisputed_state() {
+            state if state.is_ended() => LineState::Canceled,
+            state => state,
+        }
+    }
+
     /// Why the sale ended, if that is known.
     #[must_use]
     pub fn cancel_reason(&self) -> Option<CancelReason> {

@@ -161,7 +161,7 @@ pub struct Payment {
     pub reported_ms: Option<u64>,
     /// When it was confirmed or authorized.
     pub received_ms: Option<u64>,
-    /// It came through the `pay` step of the first order API, which shows even a reported payment as `held`.
+    /// It came through [`crate::Action::PayWithoutCheckout`], so refunding or settling a lot also confirms its share.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_pay_step: bool,
     /// An exposure limit kept it from reaching the provider, so it does not count as a failed attempt.

@@ -32,6 +32,8 @@ use serde::Deserialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
 
+const HOUR_MS: u64 = 3_600_000;
+
 /// An action on an order. A payment, a shipment and a delivery also apply to the lots of the same parcel.
 #[derive(Deserialize, ToSchema)]
 #[serde(tag = "action", rename_all = "snake_case", deny_unknown_fields)]
@@ -61,6 +63,13 @@ pub(crate) enum FulfillmentAction {
     },
     /// The seller has not received the reported payment.
     RejectPayment {},
+    /// The seller or an operator moves the payment deadline of an unpaid lot. An operator's also lifts the hold
+    /// `earlier_charge`.
+    SetDeadline {
+        /// The time left to pay, counted from now.
+        #[schema(minimum = 1, maximum = 720)]
+        hours: u32,
+    },
     /// The seller has shipped the order. Repeat it to correct the tracking number.
     Ship {
         carrier: String,
@@ -175,6 +184,9 @@ impl FulfillmentAction {
             },
             Self::ConfirmPayment { amount } => Action::ConfirmPayment { amount },
             Self::RejectPayment {} => Action::RejectPayment,
+            Self::SetDeadline { hours } => Action::SetDeadline {
+                for_ms: u64::from(hours) * HOUR_MS,
+            },
             Self::Ship {
                 carrier,
                 tracking_number,
@@ -221,8 +233,8 @@ impl FulfillmentAction {
 }
 
 impl OrdersState {
-    /// Applies an action for either order API, and audits it if an operator takes it.
-    pub(super) async fn apply(
+    /// Applies an action, and audits it if an operator takes it.
+    async fn apply(
         &self,
         target: &OrderRef,
         user: &User,

@@ -3,13 +3,15 @@
 use super::{
     OrdersState, caller,
     dto::{OfferQuery, OrderPage},
+    render,
 };
+use auction::AuctionId;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
-    actions, lists,
+    OrderRef, OrderView, actions, lists,
     model::{EventKind, LineIndex, Role},
 };
-use router_auth::AuthUser;
+use router_auth::{AuthUser, User};
 use router_core::http::{
     AuctionPath,
     problem::{Problem, Problems},
@@ -18,6 +20,23 @@ use router_core::http::{
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
+
+impl OrdersState {
+    /// A buyer's own latest offer of a lot, and for anyone else the latest of all.
+    pub(super) async fn read(&self, auction: &AuctionId, user: &User) -> Result<OrderView, Problem> {
+        let target = OrderRef {
+            auction: auction.clone(),
+            offer: None,
+        };
+        Ok(Box::pin(actions::read(&self.commerce, &target, &caller(user))).await?)
+    }
+
+    /// The summary of an auction's order, as `user` sees it.
+    #[erased::boxed]
+    pub async fn summary(&self, auction: &AuctionId, user: &User) -> Result<api::Order, Problem> {
+        Ok(render::summary(&self.read(auction, user).await?))
+    }
+}
 
 /// Get an order with its address, payment and tracking. For its buyer, its seller and operators. A read of another
 /// user's address is recorded in the audit log.

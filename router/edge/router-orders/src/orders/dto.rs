@@ -20,10 +20,10 @@ use router_core::{http::problem::Problem, seller_identity::SaleIdentity};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-/// An order's progress, in the values of release 0.2.0. A refund counts as `canceled`, and a dispute changes nothing.
+/// An order's progress in a summary. A refund counts as `canceled`, and a dispute changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-pub enum OrderStatus {
+pub(crate) enum OrderStatus {
     AwaitingCheckout,
     AwaitingPayment,
     PaymentReported,
@@ -285,20 +285,6 @@ pub(crate) enum PaymentMode {
     Provider,
 }
 
-/// An action that release 0.2.0 had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum OrderActionName {
-    Checkout,
-    Pay,
-    ReportPayment,
-    ConfirmPayment,
-    RejectPayment,
-    Ship,
-    ConfirmDelivery,
-    Cancel,
-}
-
 /// An action that the caller may take. `offer` is `POST /orders/{id}/offers`, and `checkout` has its own route too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
@@ -330,22 +316,8 @@ pub(crate) enum AvailableAction {
     ReceiveReturn,
     AcceptReturn,
     CloseReturn,
+    SetDeadline,
 }
-
-/// The actions of release 0.2.0, under their names in the model and in both lists.
-pub(super) const FIRST_ACTIONS: [(ActionName, OrderActionName, AvailableAction); 8] = {
-    use {ActionName as Model, AvailableAction as New, OrderActionName as Old};
-    [
-        (Model::Checkout, Old::Checkout, New::Checkout),
-        (Model::Pay, Old::Pay, New::Pay),
-        (Model::ReportPayment, Old::ReportPayment, New::ReportPayment),
-        (Model::ConfirmPayment, Old::ConfirmPayment, New::ConfirmPayment),
-        (Model::RejectPayment, Old::RejectPayment, New::RejectPayment),
-        (Model::Ship, Old::Ship, New::Ship),
-        (Model::ConfirmDelivery, Old::ConfirmDelivery, New::ConfirmDelivery),
-        (Model::Cancel, Old::Cancel, New::Cancel),
-    ]
-};
 
 impl AvailableAction {
     /// The API's name of an action, or `None` if an order's page never offers it.
@@ -377,12 +349,12 @@ impl AvailableAction {
             ActionName::ReceiveReturn => Self::ReceiveReturn,
             ActionName::AcceptReturn => Self::AcceptReturn,
             ActionName::CloseReturn => Self::CloseReturn,
+            ActionName::SetDeadline => Self::SetDeadline,
             ActionName::MarkPaid
             | ActionName::Settle
             | ActionName::Decline
             | ActionName::EndOverdue
             | ActionName::Refund
-            | ActionName::SetDeadline
             | ActionName::Internal => return None,
         })
     }
@@ -435,7 +407,9 @@ pub struct OrderDetails {
     pub(super) lot_label: Option<String>,
     /// When the auction closed.
     pub created_ms: u64,
-    pub status: OrderStatus,
+    /// Use `state`. Only the previous release's page needs this field, and the next release removes it.
+    #[schema(deprecated, value_type = String)]
+    pub(super) status: OrderStatus,
     pub(crate) state: OrderState,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cancel_reason: Option<OrderCancelReason>,
@@ -519,7 +493,10 @@ pub(crate) struct OrderLot {
     pub(super) lot_label: Option<String>,
     pub(super) amount: u64,
     pub(super) shipping_fee: u64,
+    /// Use `state`. Only the previous release's page needs this field, and the next release removes it.
+    #[schema(deprecated, value_type = String)]
     pub(super) status: OrderStatus,
+    pub(super) state: OrderState,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) withdrawal_stage: Option<WithdrawalStage>,
 }
@@ -530,7 +507,6 @@ pub(crate) struct BilledLot {
     #[serde(flatten)]
     pub(super) lot: OrderLot,
     pub(super) offer: u32,
-    pub(super) state: OrderState,
     /// For how many days after the delivery the buyer may withdraw.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) withdrawal_days: Option<u64>,
@@ -565,8 +541,9 @@ pub(crate) struct OrderPage {
     pub(super) parcel_lots: Option<Vec<BilledLot>>,
     /// The amount that one payment for the combined lots covers, including shipping. 0 once paid.
     pub(super) amount_due: u64,
-    /// Those of `available_actions` that release 0.2.0 offered in this state.
-    pub(super) actions: Vec<OrderActionName>,
+    /// The number of bidders left for second-chance offers. For the seller and operators.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) runners_up: Option<u64>,
     pub(super) available_actions: Vec<AvailableAction>,
 }
 

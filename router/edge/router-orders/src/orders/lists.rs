@@ -1,12 +1,11 @@
-//! Order lists: purchases, sales, all orders for staff, and the first API's list.
+//! Order lists: purchases, sales, all orders for staff, and the summaries of a user's orders.
 //!
 //! A user's lists are indexes that `commerce` maintains. The list of all orders starts from the archive's sold auctions.
 //! Either way, each row is the order's current state.
 
 use super::{
     OrdersState,
-    dto::{OrderDetails, OrderRole},
-    render::sale_record,
+    dto::{OrderDetails, OrderRole, OrderState},
 };
 use auction::{Id, Reason};
 use axum::extract::{Query, State, rejection::QueryRejection};
@@ -30,7 +29,7 @@ use std::sync::Arc;
 use utoipa::{IntoParams, ToSchema};
 
 pub(super) const PAGE_MAX: usize = 50;
-const FIRST_API_PAGE_MAX: usize = 100;
+const SUMMARY_PAGE_MAX: usize = 100;
 /// More offers than a lot gets: it has at most ten runners-up.
 const OFFERS_MAX: u32 = 16;
 
@@ -158,20 +157,20 @@ impl OrdersState {
         Ok((join_all(rows).await, next))
     }
 
-    /// The first API's list of a user's purchases and sales, or of all orders.
+    /// The summaries of a user's purchases and sales, or of all orders.
     #[erased::boxed]
-    pub async fn sale_records(
+    pub async fn sale_summaries(
         &self,
         user: Option<&Id>,
         cursor: Option<&str>,
         limit: Option<u32>,
-    ) -> Result<Rows<SaleRecord>, Problem> {
+    ) -> Result<Rows<SaleSummary>, Problem> {
         let scope = user.cloned().map_or(ListScope::All, ListScope::Both);
-        let limit = limit.map_or(50, |limit| limit as usize).clamp(1, FIRST_API_PAGE_MAX);
+        let limit = limit.map_or(50, |limit| limit as usize).clamp(1, SUMMARY_PAGE_MAX);
         let (lines, next) = Box::pin(self.lines(&scope, cursor, limit)).await?;
         // This list has one row for each auction: its current offer.
         let current = lines.iter().filter(|row| !row.order.lines[row.line].is_replaced);
-        Ok((current.map(|row| sale_record(&row.order, row.line)).collect(), next))
+        Ok((current.map(SaleSummary::of).collect(), next))
     }
 
     async fn list(&self, user: &User, scope: ListScope, params: PageQuery) -> Result<axum::Json<OrderList>, Problem> {
@@ -232,11 +231,47 @@ pub(crate) struct SalesQuery {
     cursor: Option<String>,
 }
 
+/// A sale and the latest state of its order.
+#[derive(Serialize, ToSchema)]
+#[schema(as = SaleRecord)]
+pub struct SaleSummary {
+    auction: String,
+    title: String,
+    seller: String,
+    /// The current or last buyer.
+    to: String,
+    /// In minor units.
+    amount: u64,
+    currency: String,
+    state: OrderState,
+    /// 1 for the winner, and one more for each second-chance offer.
+    offer: u32,
+    /// Time of the last change in Unix milliseconds, or 0 if unchanged since the close.
+    changed_ms: u64,
+}
+
+impl SaleSummary {
+    fn of(row: &ListedLine) -> SaleSummary {
+        let (order, line) = (&row.order, &row.order.lines[row.line]);
+        SaleSummary {
+            auction: (&line.auction).into(),
+            title: line.title.clone(),
+            seller: (&order.seller).into(),
+            to: (&line.buyer).into(),
+            amount: line.price.get(),
+            currency: order.currency.as_str().into(),
+            state: line.state().into(),
+            offer: line.offer,
+            changed_ms: line.changed_ms,
+        }
+    }
+}
+
 /// A page of sales.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct SalePage {
     /// Newest first.
-    items: Vec<SaleRecord>,
+    items: Vec<SaleSummary>,
     /// Cursor of the next page, or `null` on the last page.
     next: Option<String>,
 }
@@ -244,7 +279,7 @@ pub(crate) struct SalePage {
 /// List sales and the state of their orders.
 #[utoipa::path(get, path = "/api/v1/orders", tag = "orders", params(SalesQuery),
     responses((status = 200, body = SalePage), Problems<400, 401, 403, 503>))]
-pub(crate) async fn first_api_list(
+pub(crate) async fn summaries(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
     params: Result<Query<SalesQuery>, QueryRejection>,
@@ -262,6 +297,8 @@ pub(crate) async fn first_api_list(
         );
     }
     let who = Some(&who).filter(|who| who.as_str() != "all");
-    let (items, next) = state.sale_records(who, params.cursor.as_deref(), params.limit).await?;
+    let (items, next) = state
+        .sale_summaries(who, params.cursor.as_deref(), params.limit)
+        .await?;
     Ok(axum::Json(SalePage { items, next }))
 }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   details, checkout, actions, offers   /orders/{id}          lists, export, ledger   a user's purchases and sales
-//!   handlers                             /auctions/{id}/order  settings, guests        a user's own records
+//!   previous_page                        one deprecated read   settings, guests        a user's own records
 //!   dto, render                          the responses         privacy                 the account's export
 //!   address_reads                        their audit entries   staff                   all sellers' orders
 //!   parcels                              what a seller ships
@@ -16,11 +16,11 @@ pub(crate) mod details;
 mod dto;
 pub(crate) mod export;
 pub(crate) mod guests;
-pub(crate) mod handlers;
 pub(crate) mod ledger;
 pub(crate) mod lists;
 pub(crate) mod offers;
 pub(crate) mod parcels;
+pub(crate) mod previous_page;
 pub mod privacy;
 mod render;
 pub mod settings;
@@ -29,6 +29,7 @@ pub(crate) mod staff;
 
 pub(crate) use dto::parse_lots;
 
+pub use lists::SaleSummary;
 pub use render::identity::IdentityCache;
 
 use auction::{AuctionId, Rights};

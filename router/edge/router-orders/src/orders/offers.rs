@@ -2,14 +2,13 @@
 
 use super::{OrdersState, caller, dto::OrderPage};
 use crate::order_audit;
-use auction::AuctionId;
 use axum::extract::State;
 use commerce::orders::{
-    OrderRef, OrderView, actions,
+    OrderRef,
     offers::{self, OfferConsent},
 };
 use router_audit::AuditedAction;
-use router_auth::{AuthUser, User};
+use router_auth::AuthUser;
 use router_core::{
     http::{
         AuctionPath, Json,
@@ -20,29 +19,6 @@ use router_core::{
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
-
-impl OrdersState {
-    pub(super) async fn offer_to_next(
-        &self,
-        auction: &AuctionId,
-        user: &User,
-        consent: OfferConsent,
-    ) -> Result<OrderView, Problem> {
-        let caller = caller(user);
-        let target = OrderRef {
-            auction: auction.clone(),
-            offer: None,
-        };
-        let entry = if order_audit::acts_as_operator(&self.commerce, &target, &caller).await {
-            let what = sentence!("Offered lot {} to the next bidder", auction);
-            self.audit.begin(user, what, None).await?
-        } else {
-            AuditedAction::default()
-        };
-        let result = Box::pin(offers::offer_to_next(&self.commerce, auction, &caller, consent)).await;
-        Box::pin(entry.finish(result)).await
-    }
-}
 
 /// The offer that a seller can make next.
 #[derive(Serialize, ToSchema)]
@@ -65,7 +41,7 @@ pub(crate) async fn next(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<NextOffer>, Problem> {
     state.limits.check_command(&user)?;
-    let view = actions::read(&state.commerce, &OrderRef { auction, offer: None }, &caller(&user)).await?;
+    let view = state.read(&auction, &user).await?;
     let next = offers::next_offer(&state.commerce, &view).await?;
     Ok(axum::Json(NextOffer {
         offer: next.number,
@@ -104,6 +80,20 @@ pub(crate) async fn create(
         number: Some(request.offer),
         below_reserve: request.below_reserve,
     };
-    let view = state.offer_to_next(&auction, &user, consent).await?;
+    let (target, caller) = (OrderRef { auction, offer: None }, caller(&user));
+    let entry = if order_audit::acts_as_operator(&state.commerce, &target, &caller).await {
+        let what = sentence!("Offered lot {} to the next bidder", target.auction);
+        state.audit.begin(&user, what, None).await?
+    } else {
+        AuditedAction::default()
+    };
+    let result = Box::pin(offers::offer_to_next(
+        &state.commerce,
+        &target.auction,
+        &caller,
+        consent,
+    ))
+    .await;
+    let view = Box::pin(entry.finish(result)).await?;
     Ok(state.action_response(&user, state.page(&view).await).await)
 }

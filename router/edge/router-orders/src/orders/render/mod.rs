@@ -1,4 +1,4 @@
-//! Renders the orders of `commerce` as the bodies of both order APIs.
+//! Renders the orders of `commerce` as response bodies.
 
 pub(super) mod identity;
 mod money;
@@ -6,24 +6,20 @@ mod money;
 use super::{
     OrdersState,
     dto::{
-        AvailableAction, BilledLot, ChargeStatus, FIRST_ACTIONS, OrderActionName, OrderCharge, OrderDetails, OrderLot,
-        OrderPage, OrderParty, OrderRole, ParcelBill, PaymentMode, PayoutStatus, tax::OrderTax,
+        AvailableAction, BilledLot, ChargeStatus, OrderCharge, OrderDetails, OrderLot, OrderPage, OrderParty,
+        OrderRole, ParcelBill, PaymentMode, PayoutStatus, tax::OrderTax,
     },
 };
 use crate::returns;
 use auction::Id;
 use commerce::orders::{
-    Caller, OrderRef, OrderView, first_api_status,
+    Caller, OrderRef, OrderView,
     model::{self, ActionName, Line, LineIndex, LineState, Order, Payment, PaymentStatus, Role},
     order_number,
     pages::CombinedPayment,
 };
-use marketplace::order::OrderStatus as Stage;
 use money::SellerState;
-use router_core::{
-    records::SaleRecord,
-    util::ids::{is_guest, is_registered, name_in_guest_id},
-};
+use router_core::util::ids::{is_guest, is_registered, name_in_guest_id};
 
 pub(super) fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
@@ -37,7 +33,8 @@ pub(super) fn lot(line: &Line) -> OrderLot {
         lot_label: line.lot_label.clone(),
         amount: line.price.get(),
         shipping_fee: line.shipping_fee.get(),
-        status: first_api_status(line).into(),
+        status: line.coarse_state().into(),
+        state: line.state().into(),
         withdrawal_stage: returns::stage(line),
     }
 }
@@ -46,7 +43,6 @@ pub(super) fn billed_lots(order: &Order, lines: &[LineIndex]) -> Vec<BilledLot> 
     let billed = |other: LineIndex| BilledLot {
         lot: lot(&order.lines[other]),
         offer: order.lines[other].offer,
-        state: order.lines[other].state().into(),
         withdrawal_days: order.lines[other].withdrawal_days(),
     };
     lines.iter().copied().map(billed).collect()
@@ -79,55 +75,31 @@ fn charge(view: &OrderView) -> Option<OrderCharge> {
     })
 }
 
-/// Whether the buyer reported the line's pending payment through the first order API.
-fn is_pay_step(order: &Order, at: LineIndex) -> bool {
-    order.lines[at].state() == LineState::PaymentReported
-        && order.payment_of(at).is_some_and(|payment| payment.is_pay_step)
+fn due_ms(line: &Line) -> Option<u64> {
+    let state = line.undisputed_state();
+    let is_due = state.is_unpaid() || state == LineState::PaymentReported;
+    line.deadline.due_ms().filter(|_| is_due)
 }
 
-fn stage(order: &Order, at: LineIndex) -> Stage {
-    match first_api_status(&order.lines[at]) {
-        LineState::Delivered => Stage::Settled,
-        LineState::Canceled => Stage::Lapsed,
-        state if state.is_paid() || is_pay_step(order, at) => Stage::Paid,
-        _ => Stage::AwaitingPayment,
-    }
+/// A delivered lot is not offered again, so it has no runners-up.
+fn runners_up(view: &OrderView) -> Option<u64> {
+    let is_delivered = view.order.lines[view.line].undisputed_state() == LineState::Delivered;
+    let count = if is_delivered { 0 } else { view.sale.runners_up.len() };
+    (view.actor.role != Role::Buyer).then_some(count as u64)
 }
 
-/// An order in the first order API.
-pub(super) fn first_api_order(view: &OrderView) -> api::Order {
-    let (order, line, stage) = (&view.order, &view.order.lines[view.line], stage(&view.order, view.line));
-    let runners_up = if stage == Stage::Settled {
-        0
-    } else {
-        view.sale.runners_up.len()
-    };
+pub(super) fn summary(view: &OrderView) -> api::Order {
+    let (order, line) = (&view.order, &view.order.lines[view.line]);
     api::Order {
         auction: (&line.auction).into(),
         seller: (&order.seller).into(),
         to: (&line.buyer).into(),
         amount: line.price.get(),
         currency: order.currency.as_str().into(),
-        stage: stage.as_str().into(),
+        state: line.state().as_str().into(),
         offer: line.offer,
-        due_ms: line.deadline.due_ms().filter(|_| stage == Stage::AwaitingPayment),
-        next: (view.actor.role != Role::Buyer).then_some(runners_up as u64),
-    }
-}
-
-/// An order in the first API's list.
-pub(super) fn sale_record(order: &Order, at: LineIndex) -> SaleRecord {
-    let line = &order.lines[at];
-    SaleRecord {
-        auction: (&line.auction).into(),
-        title: line.title.clone(),
-        seller: (&order.seller).into(),
-        to: (&line.buyer).into(),
-        amount: line.price.get(),
-        currency: order.currency.as_str().into(),
-        stage: stage(order, at).as_str().into(),
-        offer: line.offer,
-        changed_ms: line.changed_ms,
+        due_ms: due_ms(line),
+        next: runners_up(view),
     }
 }
 
@@ -194,13 +166,11 @@ impl OrdersState {
         standing: SellerState,
     ) -> OrderDetails {
         let (line, parcel, payment) = (&order.lines[at], order.parcel_of(at), order.payment_of(at));
-        let status = first_api_status(line);
         let (seller, buyer) = tokio::join!(
             self.party(&order.seller, ""),
             self.party(&line.buyer, &order.guest_name)
         );
         let address = parcel.and_then(|parcel| parcel.address.clone());
-        let is_due = status.is_unpaid() || status == LineState::PaymentReported;
         let card = payment.and_then(|payment| payment.facts.card.clone());
         OrderDetails {
             auction: String::from(&line.auction),
@@ -209,7 +179,7 @@ impl OrdersState {
             lot_number: line.lot_number,
             lot_label: line.lot_label.clone(),
             created_ms: line.created_ms,
-            status: status.into(),
+            status: line.coarse_state().into(),
             state: line.state().into(),
             cancel_reason: line.cancel_reason().map(Into::into),
             role,
@@ -227,11 +197,11 @@ impl OrdersState {
             progress: money::progress(order, at, role),
             payout: money::payout(order, at, standing, self.commerce.now_ms()).filter(|_| role != OrderRole::Buyer),
             offer: line.offer,
-            due_ms: line.deadline.due_ms().filter(|_| is_due),
+            due_ms: due_ms(line),
             combined: order.combined_with(at).into_iter().map(String::from).collect(),
             parcel: Some(ParcelBill::of(order, at)),
             card: card.filter(|_| role == OrderRole::Buyer).map(Into::into),
-            address: address.filter(|_| status != LineState::Canceled).map(Into::into),
+            address: address.filter(|_| !line.undisputed_state().is_ended()).map(Into::into),
             payment_note: last_payment(order, at).and_then(|payment| non_empty(&payment.note)),
             reported_ms: payment.and_then(|payment| payment.reported_ms),
             paid_ms: payment.and_then(|payment| payment.received_ms),
@@ -249,7 +219,6 @@ impl OrdersState {
         let mut others = order.parcel_lines(at, |other| !other.undisputed_state().is_ended());
         others.retain(|other| *other != at);
         others.sort_by_key(|other| &order.lines[*other].auction);
-        let (actions, available_actions) = actions(view, self.commerce.now_ms());
         let seller_identity = self
             .identities
             .of_order(&self.commerce, &order.seller, line.terms.identity)
@@ -270,13 +239,13 @@ impl OrdersState {
             lots: [at].into_iter().chain(others).map(|at| lot(&order.lines[at])).collect(),
             parcel_lots: Some(billed_lots(order, &order.billed_with(at))),
             amount_due: combined.unwrap_or_else(|| order.amount_due(at)).get(),
-            actions,
-            available_actions,
+            runners_up: runners_up(view),
+            available_actions: available_actions(view, self.commerce.now_ms()),
         }
     }
 }
 
-fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<AvailableAction>) {
+fn available_actions(view: &OrderView, now_ms: u64) -> Vec<AvailableAction> {
     let (line, is_buyer) = (&view.order.lines[view.line], view.actor.role == Role::Buyer);
     let mut names = model::available_actions(&view.order, view.line, &view.actor, view.mode, now_ms);
     if !view.is_seller_active {
@@ -289,24 +258,11 @@ fn actions(view: &OrderView, now_ms: u64) -> (Vec<OrderActionName>, Vec<Availabl
     names.retain(|name| {
         *name != ActionName::RefundInFull || matches!(line.state(), LineState::Delivered | LineState::Disputed)
     });
-    let is_overdue = line.is_overdue(now_ms);
-    // A program may take every listed action, so the old list must not gain one that ends a sale early.
-    let is_new_here = |name: ActionName| match name {
-        ActionName::Cancel if is_buyer => line.undisputed_state().is_paid(),
-        ActionName::Cancel => line.state().is_unpaid() && !is_overdue,
-        ActionName::ConfirmDelivery => line.state() == LineState::Delivered,
-        ActionName::RejectPayment => is_pay_step(&view.order, view.line),
-        _ => false,
-    };
-    let first = FIRST_ACTIONS.iter().filter(|(name, ..)| names.contains(name));
     let mut available: Vec<_> = names.iter().copied().filter_map(AvailableAction::from_model).collect();
     let is_latest = view.sale.offers.last().is_some_and(|offer| offer.number == line.offer);
     let can_offer = is_latest && view.is_seller_active && !view.sale.runners_up.is_empty();
-    if !is_buyer && can_offer && (line.state().is_ended() || is_overdue) {
+    if !is_buyer && can_offer && (line.state().is_ended() || line.is_overdue(now_ms)) {
         available.push(AvailableAction::Offer);
     }
-    (
-        first.filter(|row| !is_new_here(row.0)).map(|row| row.1).collect(),
-        available,
-    )
+    available
 }
