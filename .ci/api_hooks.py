@@ -103,8 +103,8 @@ def follow(url, mark):
 def sign_in(node, who):
     """(id, token, key) of somebody who comes by way of the provider."""
     key = follow(f"{node}/auth/oidc?back=/&login_hint={who}", "#signed-in=")
-    session = requests.post(f"{node}/api/v1/auth/refresh", json={"key": key}, auth=Comes(), timeout=10).json()
-    return session["user"]["id"], session["token"], session["key"]
+    session = requests.post(f"{node}/api/v1/auth/refresh", json={"refresh_token": key}, auth=Comes(), timeout=10).json()
+    return session["user"]["id"], session["token"], session["refresh_token"]
 
 
 def picture(size: int = 64):
@@ -255,11 +255,21 @@ def declined(house: House) -> dict[str, str]:
     return {"id": lot}
 
 
+def deliver(house: House, lot: str, seller: str, buyer: str) -> None:
+    """Takes a sold lot from its checkout to its delivery."""
+    house.send(buyer, "PUT", f"/api/v1/orders/{lot}/checkout", json={"address": ADDRESS}).raise_for_status()
+    for who, action in (
+        (buyer, {"action": "pay", "method": "card"}),
+        (seller, {"action": "ship", "carrier": "Pickup"}),
+        (seller, {"action": "confirm_delivery"}),
+    ):
+        house.send(who, "POST", f"/api/v1/orders/{lot}/actions", json=action).raise_for_status()
+
+
 def delivered(house: House) -> dict[str, str]:
     """A purchase that has arrived."""
     lot = house.sold(house.bobs, house.me)
-    for who, step in ((house.me, {"step": "pay", "method": "card"}), (house.bobs, {"step": "settle"})):
-        house.send(who, "POST", f"/api/v1/auctions/{lot}/order", json=step).raise_for_status()
+    deliver(house, lot, house.bobs, house.me)
     return {"id": lot}
 
 
@@ -274,8 +284,7 @@ def reported_with_photo(house: House) -> dict[str, str]:
 def rated(house: House) -> dict[str, str]:
     """Another seller's sale, which its buyer has rated."""
     lot = house.sold(house.guest, house.bobs)
-    for who, step in ((house.bobs, {"step": "pay", "method": "card"}), (house.guest, {"step": "settle"})):
-        house.send(who, "POST", f"/api/v1/auctions/{lot}/order", json=step).raise_for_status()
+    deliver(house, lot, house.guest, house.bobs)
     house.ask(house.bobs, "PUT", f"/api/v1/orders/{lot}/rating", {"stars": 1})
     return {"id": lot}
 
@@ -430,7 +439,6 @@ FITTING = {
     "POST /api/v1/auctions/{id}/bidders": lambda house: {"id": house.lot(house.guest, approval=True)},
     "DELETE /api/v1/auctions/{id}/bidders/{who}/bids": barred_leader,
     "GET /api/v1/auctions/{id}/order": sale,
-    "POST /api/v1/auctions/{id}/order": sale,
     "GET /api/v1/orders/{id}": sale,
     "GET /api/v1/orders/{id}/quote": sale,
     "PUT /api/v1/orders/{id}/checkout": lambda house: {"id": house.sold(house.bobs, house.me)},
@@ -526,8 +534,8 @@ BODIES = {
     "POST /api/v1/me/consents": hosted_terms,
     "PUT /api/v1/admin/seller-identities/{id}": identity_decision,
     "PUT /api/v1/admin/site/logo": lambda house: LOGO,
-    "POST /api/v1/auth/refresh": lambda house: {"key": sign_in(URL, "carol")[2]},
-    "POST /api/v1/auth/sign-out": lambda house: {"key": sign_in(URL, "carol")[2]},
+    "POST /api/v1/auth/refresh": lambda house: {"refresh_token": sign_in(URL, "carol")[2]},
+    "POST /api/v1/auth/sign-out": lambda house: {"refresh_token": sign_in(URL, "carol")[2]},
     "POST /api/v1/me/identities": proof,
     "POST /api/v1/auctions/{id}/chat/removals": chat_removal,
     "POST /api/v1/admin/chat/wipes": chat_wipe,

@@ -211,7 +211,7 @@ fn wrong_definitions() -> Vec<(&'static str, Value, u16, &'static str)> {
         ("negative price", wrong("start_price", json!(-5)), 422, "invalid"),
         ("price too big", wrong("start_price", json!(u64::MAX)), 422, "too_big"),
         ("reserve too big", wrong("reserve", json!(u64::MAX)), 422, "too_big"),
-        ("again of no id", wrong("again_of", json!("a b")), 422, "invalid"),
+        ("relisting of no id", wrong("relist_of", json!("a b")), 422, "invalid"),
         ("no increments", wrong("increments", json!([])), 422, "invalid"),
         ("increments that fall", wrong("increments", json!([[0, 100], [50, 1]])), 422, "invalid"),
         ("no time", wrong("duration_ms", json!(0)), 422, "invalid"),

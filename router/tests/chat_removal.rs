@@ -242,7 +242,7 @@ async fn a_message_that_the_leader_cannot_delete_is_gone_on_every_edge() {
 async fn a_users_messages_are_removed_from_one_chat_or_from_all() {
     let site = Site::new().await;
     assert_eq!(site.post(&site.seller, IN_CHAT, json!({"who": "no id"})).await, 422);
-    let appointment = json!({"kind": "host", "who": "m-hal", "is": true});
+    let appointment = json!({"kind": "moderator", "who": "m-hal", "is": true});
     assert_eq!(site.post(&site.seller, MODERATION, appointment).await, 200);
     let hal = site.edge.member("hal");
     assert_eq!(site.post(&hal, IN_CHAT, json!({"who": "m-eve"})).await, 200);

@@ -1,10 +1,18 @@
-//! Each route, field and tag value that has a deprecated name gives the same result under both names.
+//! Each name of [`router_core::dto::deprecated`] works, and a request with a removed name is refused.
 
 use auction::Rights;
-use reqwest::Method;
 use router::Options;
+use router_core::{
+    dto::{
+        ChatRecordBody, SessionBody,
+        deprecated::{REQUEST_FIELDS, REQUEST_VARIANTS, RESPONSE_FIELDS},
+    },
+    records::ChatRecord,
+};
 use router_testkit::harness::{TestEdge, TestUser, item, options};
 use serde_json::{Value, json};
+
+const MODERATION: &str = "POST /api/v1/auctions/tea/chat/moderation";
 
 /// An edge with the admin API, a seller whose auction `tea` is live, and an operator.
 async fn setup() -> (TestEdge, TestUser, TestUser) {
@@ -19,137 +27,160 @@ async fn setup() -> (TestEdge, TestUser, TestUser) {
     (kit, seller, operator)
 }
 
-/// Asserts that a response has this value under the standard and the old name.
-#[track_caller]
-fn assert_both(response: &Value, [new, old]: [&str; 2], expected: Value) {
-    assert_eq!((&response[new], &response[old]), (&expected, &expected), "{response}");
+/// Calls an operation, given as `METHOD path`.
+async fn call(kit: &TestEdge, user: &TestUser, operation: &str, body: Value) -> (u16, Value) {
+    let (method, path) = operation.split_once(' ').unwrap();
+    let (status, response) = kit.call(method.parse().unwrap(), path, Some(user), body).await;
+    (status.as_u16(), response)
 }
 
-/// standard path | old path
-#[rustfmt::skip]
-const ROUTES: [(&str, &str); 13] = [
-    ("/api/v1/admin/media-jobs", "/api/v1/admin/work"),
-    ("/api/v1/admin/media-jobs/tea/photo/retry", "/api/v1/admin/work/tea/photo/retry"),
-    ("/api/v1/admin/shards/3/backup", "/api/v1/admin/shards/3/image"),
-    ("/api/v1/admin/users/m-ann", "/api/v1/admin/people/m-ann"),
-    ("/api/v1/auctions/none/chat/moderation", "/api/v1/auctions/none/chat/orders"),
-    ("/api/v1/auctions/tea/chat/moderation-log", "/api/v1/auctions/tea/chat/deeds"),
-    ("/api/v1/auctions/tea/media", "/api/v1/auctions/tea/goods"),
-    ("/api/v1/auctions/tea/media/photo", "/api/v1/auctions/tea/goods/photo"),
-    ("/api/v1/uploads/photo/presign", "/api/v1/uploads/photo/door"),
-    ("/api/v1/users?id=m-ann", "/api/v1/people?id=m-ann"),
-    ("/item-media/tea/cover", "/goods/tea/cover"),
-    ("/item-media/tea/photo/w320.webp", "/goods/tea/photo/w320.webp"),
-    ("/item-media/tea/photo/until/x/w320.webp", "/goods/tea/photo/until/x/w320.webp"),
-];
+/// A definition of the auction `id` with these further fields.
+fn item_with(id: &str, fields: Value) -> Value {
+    let mut body = item(id);
+    body.as_object_mut()
+        .unwrap()
+        .extend(fields.as_object().unwrap().clone());
+    body
+}
 
 #[tokio::test]
-async fn renamed_routes_have_the_same_methods_and_responses() {
-    let (kit, _, operator) = setup().await;
-    kit.member("ann");
-    // No route supports TRACE, so the response lists the mounted methods.
-    let methods = async |path: &str| {
-        let response = kit.http.request(Method::TRACE, kit.url(path)).send().await.unwrap();
-        assert_eq!(response.status(), 405, "{path}");
-        response.headers()["allow"].to_str().unwrap().to_owned()
-    };
-    for (new, old) in ROUTES {
-        let allowed = methods(new).await;
-        assert_eq!(allowed, methods(old).await, "{new}");
-        for method in allowed.split(',') {
-            let method: Method = method.trim().parse().unwrap();
-            let call = |path| kit.call(method.clone(), path, Some(&operator), json!({}));
-            assert_eq!(call(new).await, call(old).await, "{method} {new}");
+async fn a_listed_response_field_has_the_value_of_its_current_name() {
+    let (kit, seller, _) = setup().await;
+    let send = async |operation, body| call(&kit, &seller, operation, body).await.1;
+    let auction = send("POST /api/v1/auctions", item_with("pot", json!({"relist_of": "tea"}))).await;
+    let bidders = send("PUT /api/v1/auctions/tea/bidders/bob", json!({"status": "barred"})).await;
+    let mut socket = kit.authed_socket(&seller).await;
+    socket.join("tea").await;
+    let settings = send(MODERATION, json!({"kind": "announce", "text": "Last call"})).await;
+    let chat = socket.until(&["chat"]).await;
+    let stored = r#"{"at_ms":1,"chat_epoch":2,"cseq":3,"from":"a","name":"","text":"","loud":true,"gone_by":"b"}"#;
+    let record = json!(ChatRecordBody::from(
+        serde_json::from_str::<ChatRecord>(stored).unwrap()
+    ));
+    let session = json!({"token": "t", "user": {}, "refresh_token": "r"});
+    let session = json!(SessionBody(serde_json::from_value(session).unwrap()));
+
+    for field in RESPONSE_FIELDS {
+        let body = match field.schema {
+            "Auction" => &auction,
+            "Bidder" => &bidders["items"][0],
+            "Chat" => &chat["chat"],
+            "ChatRecord" => &record,
+            "ChatSettings" => &settings,
+            "Session" => &session,
+            // Unique viewers are counted in Redis, so router-live's tests check `came`.
+            "ServerFrame" => continue,
+            other => panic!("no example of {other}"),
+        };
+        assert!(!body[field.current].is_null(), "{field:?}: {body}");
+        assert_eq!(body[field.old], body[field.current], "{field:?}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn a_listed_request_field_has_the_effect_of_its_current_name() {
+    let (kit, seller, _) = setup().await;
+    let send = async |operation, body| call(&kit, &seller, operation, body).await;
+    for field in REQUEST_FIELDS {
+        let old = |value: Value| json!({field.old: value});
+        match field.schema {
+            "NewAuction" => {
+                let (_, auction) = send("POST /api/v1/auctions", item_with("pot", old(json!("tea")))).await;
+                assert_eq!(auction["relist_of"], "tea", "{auction}");
+            }
+            "AuctionEdit" => {
+                let (_, draft) = send("POST /api/v1/auctions", item("cup")).await;
+                let edit = item_with("cup", json!({field.old: "tea", "version": draft["version"]}));
+                let (_, auction) = send("PUT /api/v1/auctions/cup", edit).await;
+                assert_eq!(auction["relist_of"], "tea", "{auction}");
+            }
+            "BidderStatusRequest" => {
+                let (_, bidders) = send("PUT /api/v1/auctions/tea/bidders/bob", old(json!("barred"))).await;
+                assert_eq!(bidders["items"][0]["status"], "barred", "{bidders}");
+            }
+            "LayerChoice" => {
+                let layer = "PUT /media/view-rows/layer";
+                assert_eq!(send(layer, old(json!(360))).await.0, 204);
+                let height_and_name = json!({field.old: 360, "name": "q"});
+                assert_eq!(send(layer, height_and_name).await.0, 400, "the height is not ignored");
+            }
+            // Only a request that parses gets as far as the check of its token.
+            "PushRequest" => assert_eq!(send("PUT /api/v1/me/push", old(json!("x"))).await.0, 401),
+            "RefreshRequest" => {
+                for operation in ["POST /api/v1/auth/refresh", "POST /api/v1/auth/sign-out"] {
+                    assert_eq!(send(operation, old(json!("x"))).await.0, 401, "{operation}");
+                }
+            }
+            other => panic!("no example of {other}"),
         }
     }
-    let (status, response) = kit.get("/item-media/tea").await;
-    assert_eq!((status.as_u16(), &response["code"]), (404, &json!("no_such_path")));
 }
 
 #[tokio::test]
-async fn renamed_request_fields_and_tags_have_the_same_effect() {
+async fn a_listed_variant_has_the_effect_of_its_current_name() {
+    let (kit, seller, _) = setup().await;
+    for &(_, tag, old, current) in REQUEST_VARIANTS {
+        let (mut body, listed, expected) = match current {
+            "ban_word" => (json!({"word": "spam", "is": true}), "/words/0", "spam"),
+            "moderator" => (json!({"who": "m-hal", "is": true}), "/moderators/0", "m-hal"),
+            "mute" => (json!({"who": "eve", "minutes": 5}), "/muted/0/who", "eve"),
+            "latency" => {
+                let mut socket = kit.authed_socket(&seller).await;
+                socket.send(json!({tag: old, "legs": {"whole": 300}})).await;
+                socket.send(json!({"t": "ping", "c": 1})).await;
+                assert_eq!(socket.until(&["pong", "problem"]).await["t"], "pong");
+                continue;
+            }
+            other => panic!("no example of {other}"),
+        };
+        body[tag] = json!(old);
+        let (_, settings) = call(&kit, &seller, MODERATION, body).await;
+        assert_eq!(settings.pointer(listed), Some(&json!(expected)), "{old}: {settings}");
+    }
+}
+
+#[tokio::test]
+async fn a_request_may_have_both_names_unless_their_values_differ() {
+    let (kit, seller, _) = setup().await;
+    // current name | old name | status
+    let table = [
+        (json!("tea"), json!("tea"), 201),
+        (json!("tea"), Value::Null, 201),
+        (Value::Null, json!("tea"), 201),
+        (json!("tea"), json!("pot-0"), 422),
+    ];
+    for (n, (current, old, expected)) in table.into_iter().enumerate() {
+        let body = item_with(&format!("pot-{n}"), json!({"relist_of": current, "again_of": old}));
+        let (status, response) = call(&kit, &seller, "POST /api/v1/auctions", body).await;
+        assert_eq!(status, expected, "{response}");
+        assert!(status == 422 || response["relist_of"] == "tea", "{response}");
+    }
+}
+
+#[tokio::test]
+async fn a_removed_name_is_refused() {
     let (kit, _, operator) = setup().await;
-    let (bidder, changes) = ("PUT /api/v1/auctions/tea/bidders/ann", "POST /api/v1/admin/changes");
-    // operation | body with `NAME` | standard and old name | status
+    let changes = "POST /api/v1/admin/changes";
     #[rustfmt::skip]
     let table = [
-        (bidder, r#"{"NAME": "admitted", "up_to": 5000}"#, ["status", "standing"], 200),
-        (bidder, r#"{"NAME": "barred", "up_to": 5000}"#, ["status", "standing"], 422),
-        ("POST /api/v1/auth/refresh", r#"{"NAME": "x"}"#, ["refresh_token", "key"], 401),
-        ("POST /api/v1/auth/sign-out", r#"{"NAME": "x"}"#, ["refresh_token", "key"], 401),
-        ("PUT /api/v1/me/push", r#"{"NAME": "x"}"#, ["refresh_token", "key"], 401),
-        ("PUT /media/view-rows/layer", r#"{"NAME": 360}"#, ["max_height", "rows"], 204),
-        (changes, r#"{"change": {"kind": "NAME"}}"#, ["resume_rebalance", "go"], 200),
-        (changes, r#"{"change": {"kind": "NAME", "shard": 1, "node": 2}}"#, ["clear_override", "lift"], 200),
+        ("GET /api/v1/auctions/tea/goods", json!({}), "no_such_path"),
+        ("POST /api/v1/auctions/tea/chat/orders", json!({"kind": "slow", "s": 5}), "no_such_path"),
+        ("GET /api/v1/admin/shards/3/image", json!({}), "no_such_path"),
+        (changes, json!({"change": {"kind": "go"}}), "invalid"),
+        (changes, json!({"change": {"kind": "lift", "shard": 1, "node": 2}}), "invalid"),
+        ("POST /api/v1/admin/shards/3/unsafe-recover", json!({"give_up_unreadable": true}), "invalid"),
     ];
-    for (operation, body, [new, old], status) in table {
-        let (method, path) = operation.split_once(' ').unwrap();
-        let call = |name: &str| {
-            let body = serde_json::from_str(&body.replace("NAME", name)).unwrap();
-            kit.call(method.parse().unwrap(), path, Some(&operator), body)
-        };
-        let response = call(new).await;
-        assert_eq!(response.0, status, "{operation}: {}", response.1);
-        assert_eq!(response, call(old).await, "{operation}");
-    }
-    let both = json!({"status": "barred", "standing": "none"});
-    let path = "/api/v1/auctions/tea/bidders/ann";
-    assert_eq!(kit.call(Method::PUT, path, Some(&operator), both).await.0, 422);
-}
-
-#[test]
-fn renamed_moderation_actions_parse_alike() {
-    for (body, [new, old]) in [
-        (r#"{"kind": "NAME", "who": "ann", "minutes": 5}"#, ["mute", "quiet"]),
-        (r#"{"kind": "NAME", "who": "ann", "is": true}"#, ["moderator", "host"]),
-        (r#"{"kind": "NAME", "word": "spam", "is": true}"#, ["ban_word", "word"]),
-    ] {
-        let parse = |name| serde_json::from_str::<api::ModerationAction>(&body.replace("NAME", name)).unwrap();
-        assert_eq!(parse(new), parse(old));
-        // The moderation log stores the old name, and servers of 0.1.0 know no other.
-        assert_eq!(json!(parse(new))["kind"], old);
+    for (operation, body, code) in table {
+        let (_, response) = call(&kit, &operator, operation, body).await;
+        assert_eq!(response["code"], code, "{operation}: {response}");
     }
 }
 
 #[tokio::test]
-async fn a_relisting_accepts_either_field_or_both() {
-    let (kit, seller, _) = setup().await;
-    let table = [&["relist_of"][..], &["again_of"], &["relist_of", "again_of"]];
-    for (n, names) in table.into_iter().enumerate() {
-        let mut body = item(&format!("tea-{n}"));
-        for name in names {
-            body[name] = json!("tea");
-        }
-        let (_, auction) = kit.call(Method::POST, "/api/v1/auctions", Some(&seller), body).await;
-        assert_both(&auction, ["relist_of", "again_of"], json!("tea"));
-    }
-}
-
-#[tokio::test]
-async fn responses_have_both_names_but_exports_only_the_old_ones() {
-    let (kit, seller, _) = setup().await;
-    let bidder = kit.guest("bidder").await;
-    let (_, verdict) = kit.bid("tea", &bidder, "one", 1_000).await;
-    assert_both(&verdict, ["min_next_bid", "least"], json!(1_100));
-    let (_, auction) = kit.get("/api/v1/auctions/tea").await;
-    assert_both(&auction, ["min_next_bid", "least"], json!(1_100));
-
-    let (path, ban) = ("/api/v1/auctions/tea/bidders/bob", json!({"status": "barred"}));
-    let (_, bidders) = kit.call(Method::PUT, path, Some(&seller), ban).await;
-    assert_both(&bidders["items"][0], ["status", "standing"], json!("barred"));
-
-    let mut socket = kit.socket().await;
-    socket.send(json!({"t": "hello", "token": bidder.token})).await;
-    let capabilities = json!([
-        "capture",
-        "latency",
-        "seen",
-        "react",
-        "watch",
-        "viewer-state",
-        "summary"
-    ]);
-    assert_both(&socket.next().await, ["capabilities", "hears"], capabilities);
+async fn a_verdict_has_only_the_current_name_and_an_export_only_the_stored_one() {
+    let (kit, _, _) = setup().await;
+    let (_, verdict) = kit.bid("tea", &kit.guest("bidder").await, "one", 1_000).await;
+    assert_eq!((&verdict["min_next_bid"], verdict.get("least")), (&json!(1_100), None));
 
     let (_, export) = kit.get("/api/v1/auctions/tea/export").await;
     let export = export.as_str().unwrap();

@@ -437,11 +437,11 @@ async fn a_viewer_selects_a_simulcast_layer() {
     let kit = TestEdge::new().await;
     for (session, body, status) in [
         ("view-best", json!({}), 204),
-        ("view-rows", json!({"rows": 360}), 204),
+        ("view-rows", json!({"max_height": 360}), 204),
         ("view-name", json!({"name": "q"}), 204),
-        ("view-rows", json!({"rows": 360, "name": "q"}), 400),
-        ("view-rows", json!({"rows": -1}), 422),
-        ("view-rows", json!({"rows": 70_000}), 422),
+        ("view-rows", json!({"max_height": 360, "name": "q"}), 400),
+        ("view-rows", json!({"max_height": -1}), 422),
+        ("view-rows", json!({"max_height": 70_000}), 422),
         ("other", json!({}), 404),
     ] {
         let path = format!("/media/{session}/layer");

@@ -124,7 +124,7 @@ async fn a_draft_is_deleted_and_leaves_every_list() {
 #[tokio::test]
 async fn options_advertises_tus_capabilities() {
     let kit = TestEdge::new().await;
-    let url = kit.url("/api/v1/auctions/tea/goods");
+    let url = kit.url("/api/v1/auctions/tea/media");
     let response = kit.http.request(Method::OPTIONS, url).send().await.unwrap();
     assert_eq!(response.status().as_u16(), 204);
     for (name, value) in [
@@ -136,7 +136,7 @@ async fn options_advertises_tus_capabilities() {
         assert_eq!(response.headers()[name], value, "{name}");
     }
     for (version, status) in [("1.0.0", 401), ("0.2.2", 412)] {
-        let begun = kit.http.post(kit.url("/api/v1/auctions/tea/goods"));
+        let begun = kit.http.post(kit.url("/api/v1/auctions/tea/media"));
         let response = begun.header("tus-resumable", version).send().await.unwrap();
         assert_eq!(response.status().as_u16(), status, "{version}");
         assert_eq!(response.headers()["tus-resumable"], "1.0.0", "{version}");
@@ -155,7 +155,7 @@ async fn tus_works_with_and_without_method_override() {
     .await;
     let seller = kit.guest("seller").await;
     kit.draft(&seller, "tea").await;
-    let begun = kit.http.post(kit.url("/api/v1/auctions/tea/goods"));
+    let begun = kit.http.post(kit.url("/api/v1/auctions/tea/media"));
     let begun = begun.header("upload-length", 9).header("upload-metadata", METADATA);
     let begun = begun.bearer_auth(&seller.token).send().await.unwrap();
     let url = kit.url(begun.headers()["location"].to_str().unwrap());
@@ -221,9 +221,9 @@ async fn the_cancel_reason_is_public() {
     }
     // A relisted auction names the original.
     let mut again = item("tea-2");
-    again["again_of"] = json!("tea");
+    again["relist_of"] = json!("tea");
     let (_, shown) = kit.call(Method::POST, "/api/v1/auctions", Some(&seller), again).await;
-    assert_eq!(shown["again_of"], "tea", "{shown}");
+    assert_eq!(shown["relist_of"], "tea", "{shown}");
 }
 
 #[tokio::test]
@@ -298,8 +298,7 @@ async fn login_cookies_are_narrowly_scoped() {
         let browser = Client::builder().no_proxy().redirect(Policy::none()).build().unwrap();
         let begun = browser.get(kit.url("/auth/naver?here=1")).send().await.unwrap();
         let set = cookies(&begun);
-        assert_eq!((set.len(), &set[0].1), (2, &narrow(600)));
-        assert_eq!(set[1].1, narrow(604_800));
+        assert_eq!((set.len(), &set[0].1), (1, &narrow(604_800)));
 
         let to = begun.headers()["location"].to_str().unwrap();
         let (_, state) = to.split_once("&state=").unwrap();
@@ -307,12 +306,11 @@ async fn login_cookies_are_narrowly_scoped() {
         let request = browser.get(back).header("cookie", set[0].0.as_str());
         let done = request.send().await.unwrap();
         let set = cookies(&done);
-        assert_eq!(set.len(), 3, "{:?}", done.headers()["location"]);
-        assert_eq!(set[0], ("rushroom-signin=".into(), narrow(0)));
-        assert_eq!(set[1].1, narrow(604_800));
+        assert_eq!(set.len(), 2, "{:?}", done.headers()["location"]);
+        assert_eq!(set[0].1, narrow(604_800));
         // Scripts must read this cookie, and it is not a credential.
-        assert!(set[2].0.starts_with("rushroom-arrived="), "{set:?}");
-        assert_eq!(set[2].1, format!("Path=/; Max-Age=60; SameSite=Lax{secure}"));
+        assert!(set[1].0.starts_with("rushroom-arrived="), "{set:?}");
+        assert_eq!(set[1].1, format!("Path=/; Max-Age=60; SameSite=Lax{secure}"));
     }
 }
 

@@ -14,7 +14,7 @@ pub async fn upload(
 ) -> Result<String> {
     let node = &api.nodes()[0];
     let request = http
-        .post(format!("{node}/api/v1/auctions/{auction}/goods"))
+        .post(format!("{node}/api/v1/auctions/{auction}/media"))
         .bearer_auth(token);
     let response = request
         .header("upload-length", length)

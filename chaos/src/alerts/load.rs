@@ -121,7 +121,7 @@ pub(super) async fn upload_image(api: &Api, id: &str) -> Result<UploadedImage> {
     let (http, gif) = (reqwest::Client::new(), bytes::Bytes::from_static(PIXEL_GIF));
     Ok(UploadedImage {
         id: upload(&http, api, &seller.token, id, &gif, gif.len()).await?,
-        list: format!("{}/api/v1/auctions/{id}/goods", api.nodes()[0]),
+        list: format!("{}/api/v1/auctions/{id}/media", api.nodes()[0]),
         token: seller.token,
         http,
     })

@@ -28,7 +28,7 @@ async fn run_show(cluster: &Cluster, token: &str) {
     for id in AUCTIONS {
         selling.create(&auction(id, 600_000)).await.unwrap();
         selling.start(id).await.unwrap();
-        let url = format!("{}/api/v1/auctions/{id}/chat/orders", cluster.nodes[0].http);
+        let url = format!("{}/api/v1/auctions/{id}/chat/moderation", cluster.nodes[0].http);
         let announce = http::client().post(url).json(&json!({"kind": "announce", "text": id}));
         announce
             .bearer_auth(token)

@@ -73,7 +73,7 @@ async fn every_node_knows_every_leader_and_serves_every_admin_command() {
         .filter_map(|node| Some((node, remote_shard(node)?)));
     let (node, (shard, holders)) = lacking.next().expect("a node lacks a shard");
     let leader = agreed_leaders(&cluster).await[shard as usize];
-    let redirect = get(node, &format!("admin/shards/{shard}/image?dry_run=true")).await;
+    let redirect = get(node, &format!("admin/shards/{shard}/backup?dry_run=true")).await;
     let named = redirect["refused"]["leader"]["node"].as_u64();
     assert!(named.is_some_and(|named| holders.contains(&named)), "{redirect}");
 

@@ -40,7 +40,7 @@ impl AdminClient {
         let poller = Poller::every_ms(50);
         loop {
             for at in 0..cluster.nodes.len() {
-                let path = format!("shards/{shard}/image?dry_run=true");
+                let path = format!("shards/{shard}/backup?dry_run=true");
                 if fetch(self.request(cluster, at, Method::GET, &path)).await.0 == 200 {
                     return at;
                 }
@@ -107,7 +107,7 @@ async fn check_typed_client(admin: &AdminClient, cluster: &Cluster) {
     assert_eq!(olga.cluster_versions().await.unwrap().nodes.len(), 3);
     assert_eq!(olga.explain_placement(1).await.unwrap().candidates.len(), 3);
     for node in olga.cluster_overview().await.unwrap().nodes {
-        assert_eq!((node.has_meta_replica, node.keeps_map), (Some(true), true));
+        assert!(node.has_meta_replica);
     }
     let dry_run = |change| api::MapChangeRequest {
         change,
@@ -187,7 +187,7 @@ async fn check_dry_run_backup(admin: &AdminClient, cluster: &Cluster) {
 
 /// Downloads a backup from the shard's leader. A follower must refuse and name the leader.
 async fn download_backup(admin: &AdminClient, cluster: &Cluster, shard: u32) -> Vec<u8> {
-    let path = format!("shards/{shard}/image");
+    let path = format!("shards/{shard}/backup");
     let leads = admin.leader(cluster, shard).await;
     assert!(
         !admin.audit(cluster).await.contains("copied"),
@@ -388,7 +388,7 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
         "unknown_node",
     ),
     (
-        r#"{"kind": "lift", "shard": 1, "node": 1}"#,
+        r#"{"kind": "clear_override", "shard": 1, "node": 1}"#,
         "{}",
         409,
         "nothing_to_cancel",
@@ -398,7 +398,7 @@ const CHANGES: &[(&str, &str, u16, &str)] = &[
     (r#"{"kind": "rebalance"}"#, "{}", 200, r#""moves":[]"#),
     (r#"{"kind": "rebalance"}"#, r#"{"version": 99}"#, 409, "stale"),
     (r#"{"kind": "pause"}"#, r#"{"version": 0}"#, 200, r#""leaders":[]"#),
-    (r#"{"kind": "go"}"#, "{}", 200, r#""leaders":[]"#),
+    (r#"{"kind": "resume_rebalance"}"#, "{}", 200, r#""leaders":[]"#),
     (r#"{"kind": "upgrade", "to": 99}"#, "{}", 409, "version_newer"),
     (
         r#"{"kind": "restart", "node": 1}"#,
@@ -505,7 +505,7 @@ async fn check_event_stream(admin: &AdminClient, cluster: &Cluster) {
     let mut read = Vec::new();
     let mut seen = next_event(&mut stream, &mut read).await;
     assert_eq!(seen["paused"], false, "{seen}");
-    for (kind, paused, text) in [("pause", true, "pause"), ("go", false, "resume")] {
+    for (kind, paused, text) in [("pause", true, "pause"), ("resume_rebalance", false, "resume")] {
         let req = json!({"change": {"kind": kind}});
         let (status, done) = fetch(admin.request(cluster, 1, Method::POST, "changes").json(&req)).await;
         assert_eq!((status, &done["stored"]), (200, &json!(true)), "{done}");

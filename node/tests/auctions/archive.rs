@@ -240,7 +240,7 @@ pub(crate) async fn chat_and_audit_history_is_served_by_every_node(cluster: &Clu
             .unwrap();
         assert_eq!(response.status().as_u16(), 200, "{:?}", response.text().await);
     };
-    post(&seller.token, "chat/orders", &deletion).await;
+    post(&seller.token, "chat/moderation", &deletion).await;
     let operator = operator_token();
     post(&operator, "pause", &json!({})).await;
     for index in 0..3 {
@@ -251,11 +251,18 @@ pub(crate) async fn chat_and_audit_history_is_served_by_every_node(cluster: &Clu
         .await;
         // The seller moderates the chat, and so sees the deleted message and who deleted it.
         let all = |lines: &[Value]| {
-            texts(lines) == ["line 3", "line 2", "line 1"] && lines[1]["gone_by"] == seller.user.id.as_str()
+            texts(lines) == ["line 3", "line 2", "line 1"] && lines[1]["deleted_by"] == seller.user.id.as_str()
         };
         wait_for_items(cluster, index, "auctions/jar/chat/history", &seller.token, all).await;
         let entries = |entries: &[Value]| entries.len() == 1 && entries[0]["order"] == deletion;
-        wait_for_items(cluster, index, "auctions/jar/chat/deeds", &seller.token, entries).await;
+        wait_for_items(
+            cluster,
+            index,
+            "auctions/jar/chat/moderation-log",
+            &seller.token,
+            entries,
+        )
+        .await;
         let audit = |entries: &[Value]| {
             entries
                 .iter()
@@ -565,9 +572,9 @@ pub(crate) async fn an_account_export_contains_orders_bids_and_chat(cluster: &Cl
     }
     let (node, token) = (&cluster.nodes[2].http, json!(dan.token));
     let export = async || call_api(node, "GET", "/api/v1/me/export", &token, json!({})).await.1;
-    let counts = |all: &Value| ["orders", "said", "bids"].map(|list| all[list].as_array().map_or(0, Vec::len));
+    let counts = |all: &Value| ["orders", "messages", "bids"].map(|list| all[list].as_array().map_or(0, Vec::len));
     let all = wait_for(export, |all| counts(all) == [1, 1, 2]).await;
-    let (order, line) = (&all["orders"][0], &all["said"][0]);
+    let (order, line) = (&all["orders"][0], &all["messages"][0]);
     assert_eq!((&order["auction"], &order["amount"]), (&json!("jar"), &json!(5_000)));
     assert_eq!((&line["auction"], &line["text"]), (&json!("jar"), &json!("lovely")));
     let bids = all["bids"].as_array().unwrap().iter();

@@ -134,7 +134,10 @@ async fn one_stream_serves_the_lobby_the_lots_and_their_replays() {
         list["items"][0]["state"] == "whole"
     })
     .await;
-    let receipt = poll_json(&cluster, 1, "two/receipt", |receipt| receipt["clip"]["whole"] == true).await;
+    let receipt = poll_json(&cluster, 1, "two/receipt", |receipt| {
+        receipt["clip"]["complete"] == true
+    })
+    .await;
     let file = format!("{}{}", cluster.nodes[1].http, receipt["clip"]["file"].as_str().unwrap());
     assert_eq!(&http::get(file).await.unwrap().bytes().await.unwrap()[4..8], b"ftyp");
     publisher.stop().await;

@@ -19,6 +19,17 @@ impl Browser {
         }
     }
 
+    /// The value of the cookie of the browser's only sign-in attempt.
+    pub(crate) fn flow_cookie(&mut self) -> &mut String {
+        let mut flows = self
+            .cookies
+            .iter_mut()
+            .filter(|(name, _)| name.starts_with("rushroom-signin-"));
+        let (_, value) = flows.next().expect("no sign-in attempt");
+        assert!(flows.next().is_none(), "several sign-in attempts");
+        value
+    }
+
     /// Sends one GET. Returns the response and its redirect target.
     pub(crate) async fn get(&mut self, url: &str) -> (Response, Option<String>) {
         let cookies: Vec<String> = self
@@ -108,8 +119,8 @@ pub(crate) async fn call_api(node: &str, method: &str, path: &str, token: &Value
     status_and_body(request.send().await.unwrap()).await
 }
 
-pub(crate) async fn refresh(node: &str, key: &str) -> (u16, Value) {
-    post(node, "/api/v1/auth/refresh", &json!({ "key": key })).await
+pub(crate) async fn refresh(node: &str, refresh_token: &str) -> (u16, Value) {
+    post(node, "/api/v1/auth/refresh", &json!({ "refresh_token": refresh_token })).await
 }
 
 pub(crate) async fn me(node: &str, token: &Value) -> (u16, Value) {

@@ -21,7 +21,7 @@ impl Seller<'_> {
 
     /// Creates an upload for the auction "lot" and returns its path.
     async fn create_upload(&self, index: usize, bytes: usize) -> String {
-        let request = http::client().post(self.url(index, "/api/v1/auctions/lot/goods"));
+        let request = http::client().post(self.url(index, "/api/v1/auctions/lot/media"));
         let request = request.header("tus-resumable", "1.0.0").header("upload-length", bytes);
         let request = request.header("upload-metadata", "filename dGVhIGphci5qcGc=,filetype aW1n");
         let response = request.bearer_auth(&self.who.token).send().await.unwrap();
@@ -45,7 +45,7 @@ impl Seller<'_> {
 
     /// A presigned URL for uploading the first chunk directly to the bucket.
     async fn presigned_url(&self, at: &str) -> String {
-        let released = http::client().post(self.url(0, &format!("{at}/door")));
+        let released = http::client().post(self.url(0, &format!("{at}/presign")));
         let released = released.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
         let fallback: Value = released.send().await.unwrap().json().await.unwrap();
         assert_eq!(
@@ -53,7 +53,7 @@ impl Seller<'_> {
             json!({"url": null}),
             "a client that chooses its chunk size uses PATCH"
         );
-        let request = http::client().post(self.url(0, &format!("{at}/door?exact_length=true")));
+        let request = http::client().post(self.url(0, &format!("{at}/presign?exact_length=true")));
         let request = request.json(&json!({"offset": 0})).bearer_auth(&self.who.token);
         let result: Value = request.send().await.unwrap().json().await.unwrap();
         result["url"].as_str().unwrap().to_owned()
@@ -73,7 +73,7 @@ impl Seller<'_> {
     async fn gallery(&self, index: usize, wanted: impl Fn(&[Value]) -> bool) -> Vec<Value> {
         let poller = Poller::every_ms(50).with_timeout(2 * TIMEOUT);
         loop {
-            let request = http::client().get(self.url(index, "/api/v1/auctions/lot/goods"));
+            let request = http::client().get(self.url(index, "/api/v1/auctions/lot/media"));
             let response = request.bearer_auth(&self.who.token).send().await;
             let page: Value = match response {
                 Ok(response) => response.json().await.unwrap_or_default(),
@@ -146,7 +146,7 @@ async fn assert_hls_served(seller: &Seller<'_>, at: &str) {
 /// Moves the video to the front, deletes it, and returns its id.
 async fn reorder_and_delete_video(seller: &Seller<'_>, gallery: &[Value]) -> String {
     let (photo, video) = (gallery[0]["id"].clone(), gallery[1]["id"].as_str().unwrap());
-    let list = seller.url(1, "/api/v1/auctions/lot/goods");
+    let list = seller.url(1, "/api/v1/auctions/lot/media");
     let request = http::client()
         .put(&list)
         .json(&json!({"ids": [video]}))
@@ -221,7 +221,7 @@ async fn uploads_resume_on_another_node_and_transcoding_fails_over() {
     cluster.kill(&[0]);
     let seller = Seller { cluster: &cluster, who };
     let gallery = seller.gallery(1, |items| job_state(items, 1) == Some("ready")).await;
-    assert_eq!(gallery[1]["shown"]["film_ms"], 20_000);
+    assert_eq!(gallery[1]["shown"]["duration_ms"], 20_000);
     assert_eq!(gallery[1]["shown"]["duration_ms"], 20_000);
     let at = gallery[1]["at"].as_str().unwrap();
     assert_hls_served(&seller, at.strip_prefix(CDN).expect("a CDN URL")).await;
@@ -255,13 +255,13 @@ async fn media_of_a_finished_auction_is_listed_and_deleted_from_the_store() {
         (&seller.who, "none", 404),
         (&seller.who, "a", 200),
     ] {
-        let url = seller.url(2, &format!("/api/v1/auctions/lot/goods/{media_id}"));
+        let url = seller.url(2, &format!("/api/v1/auctions/lot/media/{media_id}"));
         let result = http::client().delete(url).bearer_auth(&who.token).send().await.unwrap();
         assert_eq!(result.status().as_u16(), status, "{media_id}");
     }
     seller.gallery(1, |items| names(items) == ["b"]).await;
     // A finished auction accepts no uploads.
-    let started = http::client().post(seller.url(0, "/api/v1/auctions/lot/goods"));
+    let started = http::client().post(seller.url(0, "/api/v1/auctions/lot/media"));
     let started = started.header("tus-resumable", "1.0.0").header("upload-length", 9);
     let result = started.bearer_auth(&seller.who.token).send().await.unwrap();
     assert_eq!(result.json::<Value>().await.unwrap()["code"], "closed");
@@ -283,11 +283,11 @@ async fn assert_deleted_everywhere(seller: &Seller<'_>, uploader: usize, photo: 
     assert!(file.starts_with(&seller.cluster.nodes[uploader].http), "{file}");
     let status = async |url: &str| http::client().get(url).send().await.unwrap().status().as_u16();
     assert_eq!(status(&file).await, 200);
-    let list = seller.url(uploader, "/goods/lot/gallery/list.json");
+    let list = seller.url(uploader, "/item-media/lot/gallery/list.json");
     assert_eq!(status(&list).await, 404, "a draft's media list must be private");
     let media_id = gallery[0]["id"].as_str().unwrap();
     let (path, left) = if media_only {
-        (format!("/goods/{media_id}"), r#"{"items":[]}"#)
+        (format!("/media/{media_id}"), r#"{"items":[]}"#)
     } else {
         (String::new(), "")
     };
@@ -341,12 +341,12 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
     assert_eq!(seller.offset(1, &at).await, photo.len());
     let gallery = seller.gallery(2, |items| job_state(items, 0) == Some("ready")).await;
     // A draft's cover image is not public.
-    let cover = http::client().get(seller.url(2, "/goods/lot/cover")).send().await;
+    let cover = http::client().get(seller.url(2, "/item-media/lot/cover")).send().await;
     assert_eq!(cover.unwrap().status().as_u16(), 409);
     let selling = cluster.api(1).with_token(&seller.who.token);
     selling.start("lot").await.unwrap();
     let cover = http::client()
-        .get(seller.url(2, "/goods/lot/cover"))
+        .get(seller.url(2, "/item-media/lot/cover"))
         .send()
         .await
         .unwrap();
@@ -367,7 +367,7 @@ async fn a_client_uploads_to_s3_with_a_presigned_url() {
     s3.signal("STOP");
     wait_for_warning(&cluster.nodes[0], "item media store", true).await;
     let request = http::client()
-        .get(seller.url(2, "/goods/lot/cover"))
+        .get(seller.url(2, "/item-media/lot/cover"))
         .send()
         .await
         .unwrap();
@@ -393,6 +393,9 @@ async fn media_urls_are_signed_and_expire_when_configured() {
     for (at, status) in [
         (at.to_owned(), 200),
         (plain.to_owned(), 403),
+        // As release 0.6.0 handed them out.
+        (at.replace("/item-media/", "/goods/"), 200),
+        (plain.replace("/item-media/", "/goods/"), 403),
         (format!("{plain}/until/{later}.{sign}"), 403),
         (format!("{}/until/{signed_part}", plain.replace("/lot/", "/pot/")), 403),
     ] {

@@ -55,7 +55,7 @@ async fn assert_playback(cluster: &Cluster) {
     let bidding = api.with_token(&bidders[0].token);
     assert!(bidding.bid("lamp", 1_000, "k1").await.unwrap().ok);
 
-    let is_complete = |receipt: &Value| receipt["clip"]["whole"] == true;
+    let is_complete = |receipt: &Value| receipt["clip"]["complete"] == true;
     let receipt = poll_json(cluster, 2, "lamp/receipt", is_complete).await;
     let clip = &receipt["clip"];
     assert_eq!(

@@ -4,7 +4,7 @@ use super::{
     EDGE, EDGE_ID, SFU, SFU_ID, add_stateless, api_of, call, call_as_operator, entry, join_room, start_cluster,
     wait_for_event,
 };
-use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, auction, create_users, http};
+use crate::common::{Cluster, NO_ELECTIONS, Node, admin_json, auction, create_users, http, shipping_address};
 use client::SocketEvent;
 use local_cluster::Signal;
 use serde_json::{Value, json};
@@ -52,9 +52,10 @@ async fn an_edge_serves_chat_orders_search_and_history_from_the_shard_nodes() {
     for path in ["search?q=moon&state=closed", "me/history"] {
         wait_for_item(edge, ann, path, |item| item["auction"]["price"] == 5_000).await;
     }
-    let (status, order) = call(edge, ann, "auctions/jar/order", json!({"step": "pay"})).await;
-    assert_eq!((status, &order["stage"]), (200, &json!("held")), "{order}");
-    wait_for_item(edge, &seller.token, "orders", |order| order["stage"] == "held").await;
+    api.with_token(ann).check_out("jar", &shipping_address()).await.unwrap();
+    let (status, order) = call(edge, ann, "orders/jar/actions", json!({"action": "pay"})).await;
+    assert_eq!((status, &order["state"]), (200, &json!("paid")), "{order}");
+    wait_for_item(edge, &seller.token, "orders", |order| order["state"] == "paid").await;
 
     // An audit record outlives the edge that wrote it, even if the edge is stopped at once.
     selling.create(&auction("lamp", 600_000)).await.unwrap();
@@ -82,7 +83,7 @@ async fn an_edge_forwards_the_admin_api_and_other_nodes_serve_only_health() {
     assert_eq!(get("admin/versions").await.1["nodes"].as_array().unwrap().len(), 3);
     assert_eq!(get("admin/shards/1").await.1["shard"], 1);
     assert_eq!(get("admin/shards/99").await.0, 404);
-    assert_eq!(get("admin/shards/1/image").await.1["refused"]["code"], "not_leader");
+    assert_eq!(get("admin/shards/1/backup").await.1["refused"]["code"], "not_leader");
 
     let to = &overview["shards"][1]["replicas"][1];
     let (_, moved) = call_as_operator(edge, "admin/shards/1/leader", json!({"to": to})).await;

@@ -55,7 +55,7 @@ async fn an_operator_revokes_and_restores_roles() {
     ] {
         let (status, now) = set_roles(&roles).await;
         assert_eq!((status, &now["roles"]), (200, &roles), "{now:#}");
-        vic = refresh(node, vic["key"].as_str().unwrap()).await.1;
+        vic = refresh(node, vic["refresh_token"].as_str().unwrap()).await.1;
         assert_eq!(vic["user"]["roles"], roles);
         let bid = as_vic(&vic).bid("lot", 1_000, &api.key()).await.unwrap();
         assert_eq!(bid.code.as_deref() != Some("auth"), bids, "{bid:?}");
@@ -65,7 +65,7 @@ async fn an_operator_revokes_and_restores_roles() {
     assert_eq!(set_roles(&json!(["system"])).await.0, 422);
 
     assert_eq!(set_roles(&json!(["bidder", "seller", "operator"])).await.0, 200);
-    vic = refresh(node, vic["key"].as_str().unwrap()).await.1;
+    vic = refresh(node, vic["refresh_token"].as_str().unwrap()).await.1;
     let request = json!({"name": "vics", "scopes": ["users:read"]});
     let (_, created) = call_api(node, "POST", "/api/v1/admin/tokens", &vic["token"], request).await;
     let read = async || call_api(node, "GET", &account, &created["token"], json!({})).await.0;

@@ -146,14 +146,14 @@ const TABLE: &[(&str, Attempt, u16, &str)] = &[
     ("the provider's ID token", Credential("id_token", "token"), 401, "auth"),
     ("its access token", Credential("access_token", "token"), 401, "auth"),
     ("a stream key", Credential("stream key", "token"), 401, "auth"),
-    ("a refresh token", Credential("key", "token"), 401, "auth"),
+    ("a refresh token", Credential("refresh_token", "token"), 401, "auth"),
     ("a ticket", Credential("ticket", "token"), 401, "auth"),
-    ("a refresh token", Credential("key", "key"), 200, ""),
-    ("an access token as a refresh token", Credential("token", "key"), 401, "session_ended"),
-    ("a link ticket as a refresh token", Credential("ticket", "key"), 401, "session_ended"),
+    ("a refresh token", Credential("refresh_token", "refresh_token"), 200, ""),
+    ("an access token as a refresh token", Credential("token", "refresh_token"), 401, "session_ended"),
+    ("a link ticket as a refresh token", Credential("ticket", "refresh_token"), 401, "session_ended"),
     ("a ticket", Credential("ticket", "ticket"), 303, "sent on"),
     ("an old ticket", Credential("old ticket", "ticket"), 422, "invalid"),
-    ("a refresh token as a link ticket", Credential("key", "ticket"), 422, "invalid"),
+    ("a refresh token as a link ticket", Credential("refresh_token", "ticket"), 422, "invalid"),
     ("a proof for a ticket", Credential("proof", "ticket"), 422, "invalid"),
     ("a proof", Credential("proof", "proof"), 200, ""),
     ("an old proof", Credential("old proof", "proof"), 422, "invalid"),
@@ -186,9 +186,6 @@ async fn invalid_sign_ins_and_tokens_are_refused() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
     fixture.cluster.assert_no_panic();
 }
-
-/// The cookie that identifies a browser's sign-in attempt.
-const COOKIE: &str = "rushroom-signin";
 
 struct Fixture {
     // Drop order: the nodes stop before their providers.
@@ -361,10 +358,10 @@ impl Fixture {
 
     async fn replay_callback(&self, kept: bool) -> (u16, String) {
         let (mut bob, back) = begin_sign_in(&self.node, identity).await;
-        let cookie = bob.cookies[COOKIE].clone();
+        let cookie = bob.flow_cookie().clone();
         bob.get(&back).await;
         if kept {
-            bob.cookies.insert(COOKIE.into(), cookie);
+            *bob.flow_cookie() = cookie;
         }
         self.open_callback((bob, back), "").await
     }
@@ -372,18 +369,18 @@ impl Fixture {
     /// Completes bob's sign-in with its cookie backdated by `minutes`.
     async fn delayed_callback(&self, minutes: u64) -> (u16, String) {
         let (mut bob, back) = begin_sign_in(&self.node, identity).await;
-        let (attempt, _) = bob.cookies[COOKIE].rsplit_once('.').unwrap();
+        let (attempt, _) = bob.flow_cookie().rsplit_once('.').unwrap();
         let (provider, rest) = attempt.split_once('.').unwrap();
         let (_, rest) = rest.split_once('.').unwrap();
         let attempt = format!("{provider}.{}.{rest}", ago(minutes));
-        bob.cookies.insert(COOKIE.into(), signed("sign-in", &attempt));
+        *bob.flow_cookie() = signed("sign-in", &attempt);
         let state = format!("iss&state={}", derived("state", &attempt));
         self.open_callback((bob, back), &state).await
     }
 
     async fn redeem_code(&self, verifier: &str) -> (u16, String) {
-        let (bob, back) = begin_sign_in(&self.node, identity).await;
-        let (attempt, _) = bob.cookies[COOKIE].rsplit_once('.').unwrap();
+        let (mut bob, back) = begin_sign_in(&self.node, identity).await;
+        let (attempt, _) = bob.flow_cookie().rsplit_once('.').unwrap();
         let right = derived("verifier", attempt);
         let verifier = match verifier {
             "verifier" => right,
@@ -435,7 +432,7 @@ impl Fixture {
             signed("linked", &format!("{}.{alice}.{issuer}.{subject}", ago(minutes)))
         };
         match name {
-            "token" | "key" => text(&self.alice[name]),
+            "token" | "refresh_token" => text(&self.alice[name]),
             "guest's token" => text(&post(&self.node, "/api/v1/auth/guest", &json!({})).await.1["token"]),
             "stream key" => {
                 let path = "/api/v1/auctions/lot/stream-key";
@@ -453,7 +450,7 @@ impl Fixture {
     async fn present(&self, credential: &str, used_as: &str) -> (u16, String) {
         match used_as {
             "token" => status_and_code(me(&self.node, &credential.into()).await),
-            "key" => status_and_code(refresh(&self.node, credential).await),
+            "refresh_token" => status_and_code(refresh(&self.node, credential).await),
             "ticket" => self.visit(&format!("{}/auth/oidc?link={credential}", self.node)).await,
             "proof" => self.link_identity(&self.alice["token"], credential).await,
             other => panic!("unknown kind of credential: {other}"),
@@ -470,7 +467,7 @@ impl Fixture {
         let mut last = (0, Value::Null);
         for index in order {
             last = refresh(&self.node, &keys[*index]).await;
-            keys.extend(last.1["key"].as_str().map(str::to_owned));
+            keys.extend(last.1["refresh_token"].as_str().map(str::to_owned));
         }
         status_and_code(last)
     }

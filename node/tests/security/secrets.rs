@@ -140,7 +140,7 @@ async fn sign_in_and_link(nodes: &[String], secrets: &mut Secrets) -> Value {
     secrets.extend([
         ("a code", query_param(&back, "code").to_owned()),
         ("a state", query_param(&back, "state").to_owned()),
-        ("an attempt's cookie", browser.cookies["rushroom-signin"].clone()),
+        ("an attempt's cookie", browser.flow_cookie().clone()),
     ]);
     let first = refresh_token_of(&browser.follow(&back, |url| url.contains('#')).await);
     let (_, session) = refresh(&nodes[1], &first).await;
@@ -152,7 +152,7 @@ async fn sign_in_and_link(nodes: &[String], secrets: &mut Secrets) -> Value {
     assert_eq!(status, 200, "{reply:#}");
     secrets.extend([
         ("a used refresh token", first),
-        ("a refresh token", session["key"].as_str().unwrap().to_owned()),
+        ("a refresh token", session["refresh_token"].as_str().unwrap().to_owned()),
         ("a token", token.as_str().unwrap().to_owned()),
         ("a ticket", ticket),
         ("a proof", proof),
@@ -183,7 +183,7 @@ async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     let bytes = "no picture";
     let (http, token) = (http::client(), seller.as_str().unwrap());
     let created = http
-        .post(format!("{node}/api/v1/auctions/lot/goods"))
+        .post(format!("{node}/api/v1/auctions/lot/media"))
         .bearer_auth(token);
     let created = created
         .header("tus-resumable", "1.0.0")
@@ -193,7 +193,7 @@ async fn upload_presigned(node: &str, seller: &Value, secrets: &mut Secrets) {
     let (_, presigned) = call_api(
         node,
         "POST",
-        &format!("{at}/door?exact_length=true"),
+        &format!("{at}/presign?exact_length=true"),
         seller,
         json!({"offset": 0}),
     )
@@ -232,7 +232,7 @@ async fn subscribe_to_push(node: &str, ann: &Value, push: &str, secrets: &mut Se
     let [push_id, auth] = [(); 2].map(|()| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>()));
     let endpoint = format!("{push}/{push_id}");
     let to = json!({"endpoint": endpoint, "p256dh": public, "auth": auth, "server_key": ours["key"]});
-    let subscription = json!({"key": ann["key"], "to": to});
+    let subscription = json!({"refresh_token": ann["refresh_token"], "to": to});
     let (status, reply) = call_api(node, "PUT", "/api/v1/me/push", &ann["token"], subscription).await;
     assert_eq!(status, 204, "{reply:#}");
     secrets.extend([("a push endpoint", push_id), ("a push subscription's secret", auth)]);
@@ -252,14 +252,19 @@ async fn outbid(cluster: &Cluster, ann: &Value) {
 
 /// Collects the error responses to requests that misplace valid credentials.
 async fn error_responses(nodes: &[String], ann: &Value, encoder: &Value, endpoint: &str) -> SearchedOutput {
-    let (key, token) = (&ann["key"], &ann["token"]);
+    let (key, token) = (&ann["refresh_token"], &ann["token"]);
     let invalid = json!({"endpoint": endpoint, "p256dh": key, "auth": key, "server_key": key});
     let refresh = "/api/v1/auth/refresh";
     let wrong = [
-        ("POST", refresh, token, json!({"key": key, CANARY: 1})),
-        ("POST", refresh, token, json!({"key": token})),
+        ("POST", refresh, token, json!({"refresh_token": key, CANARY: 1})),
+        ("POST", refresh, token, json!({"refresh_token": token})),
         ("POST", "/api/v1/me/identities", token, json!({"proof": key})),
-        ("PUT", "/api/v1/me/push", token, json!({"key": key, "to": invalid})),
+        (
+            "PUT",
+            "/api/v1/me/push",
+            token,
+            json!({"refresh_token": key, "to": invalid}),
+        ),
         ("GET", "/api/v1/me", &encoder["token"], json!({})),
         ("GET", "/api/v1/me", key, json!({})),
     ];

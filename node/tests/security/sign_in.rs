@@ -5,7 +5,7 @@ use crate::common::{
     browser::{Browser, call_api, link_proof, link_ticket, me, post, refresh, refresh_token_of, whip_offer},
     create_users, http,
     oidc::Oidc,
-    poll_json, tampering_proxy, wait_for_warning,
+    poll_json, shipping_address, tampering_proxy, wait_for_warning,
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD as BASE64};
 use client::{Api, ModerationAction, OrderAction, Search, Socket, SocketOptions};
@@ -58,16 +58,19 @@ async fn a_user_signs_in_refreshes_and_signs_out() {
 
     // Sessions survive the loss of a node.
     cluster.kill(&[0]);
-    let (status, next) = refresh(&nodes[1], session["key"].as_str().unwrap()).await;
+    let (status, next) = refresh(&nodes[1], session["refresh_token"].as_str().unwrap()).await;
     assert_eq!(status, 200, "{next:#}");
     // Reusing a refresh token from two rotations ago indicates theft and revokes the whole session.
     let (status, reply) = refresh(&nodes[2], &first).await;
     assert_eq!((status, &reply["code"]), (401, &json!("session_ended")));
-    assert_eq!(again["refresh_token"], again["key"]);
-    assert_eq!(refresh(&nodes[1], next["key"].as_str().unwrap()).await.0, 401);
-    let body = json!({"key": again["key"], "everywhere": true});
+    assert_eq!(again["refresh_token"], again["key"], "the deprecated name");
+    assert_eq!(refresh(&nodes[1], next["refresh_token"].as_str().unwrap()).await.0, 401);
+    let body = json!({"refresh_token": again["refresh_token"], "everywhere": true});
     assert_eq!(post(&nodes[1], "/api/v1/auth/sign-out", &body).await.0, 204);
-    assert_eq!(refresh(&nodes[1], again["key"].as_str().unwrap()).await.0, 401);
+    assert_eq!(
+        refresh(&nodes[1], again["refresh_token"].as_str().unwrap()).await.0,
+        401
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -95,10 +98,10 @@ async fn a_callback_is_valid_once_and_only_in_the_originating_browser() {
         failed("unproven"),
         "a browser with another attempt"
     );
-    let cookie = bob.cookies["rushroom-signin"].clone();
+    let cookie = bob.flow_cookie().clone();
     assert!(bob.get(&back).await.1.unwrap().contains("#signed-in="));
-    assert_eq!(bob.cookies["rushroom-signin"], "", "the cookie must be cleared");
-    bob.cookies.insert("rushroom-signin".into(), cookie);
+    assert_ne!(*bob.flow_cookie(), cookie, "the cookie must be marked as spent");
+    *bob.flow_cookie() = cookie;
     let again = bob.get(&back).await.1.unwrap();
     assert!(
         again.starts_with(oidc.issuer()),
@@ -145,7 +148,7 @@ async fn a_user_renames_exports_and_deletes_their_account() {
         call("PUT", "/api/v1/me", &carol["token"], json!({"name": " "})).await.0,
         422
     );
-    let user_path = format!("/api/v1/admin/people/{}", carol["user"]["id"].as_str().unwrap());
+    let user_path = format!("/api/v1/admin/users/{}", carol["user"]["id"].as_str().unwrap());
     assert_eq!(
         call("PUT", &user_path, &carol["token"], json!({"roles": ["operator"]}))
             .await
@@ -190,7 +193,7 @@ async fn a_user_renames_exports_and_deletes_their_account() {
     );
     assert_eq!(call("DELETE", "/api/v1/me", &carol["token"], json!({})).await.0, 204);
     assert_eq!(
-        refresh(&node, carol["key"].as_str().unwrap()).await.0,
+        refresh(&node, carol["refresh_token"].as_str().unwrap()).await.0,
         404,
         "the account is deleted"
     );
@@ -285,7 +288,7 @@ pub(crate) async fn signing_out_everywhere_revokes_tokens_on_every_node(cluster:
     for node in &nodes {
         assert_eq!(me(node, &bob["token"]).await.0, 200);
     }
-    let out = json!({"key": bob["key"], "everywhere": true});
+    let out = json!({"refresh_token": bob["refresh_token"], "everywhere": true});
     assert_eq!(post(&nodes[0], "/api/v1/auth/sign-out", &out).await.0, 204);
     assert_eq!(
         me(&nodes[0], &bob["token"]).await.0,
@@ -318,7 +321,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
     let operators = format!("[auth]\noperators = {}", alice["user"]["id"]);
     cluster.edit_config(0, "[auth]", &operators);
     cluster.start_all().await;
-    let alice = refresh(&node, alice["key"].as_str().unwrap()).await.1;
+    let alice = refresh(&node, alice["refresh_token"].as_str().unwrap()).await.1;
     let api = cluster.api(0);
     let lasting = super::authorization::unrevoked_token(&bob);
     let bob_bids = cluster.api(1).pinned(1).with_token(&lasting);
@@ -329,7 +332,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
     }
     assert!(bob_bids.bid("lot-a", 1_000, "k1").await.unwrap().ok);
     let set_ban = async |blocked: &str| {
-        let url = format!("{node}/api/v1/admin/people/{}", bob["user"]["id"].as_str().unwrap());
+        let url = format!("{node}/api/v1/admin/users/{}", bob["user"]["id"].as_str().unwrap());
         let request = http::client().put(url).bearer_auth(alice["token"].as_str().unwrap());
         let response = request.json(&json!({ "blocked": blocked })).send().await.unwrap();
         assert_eq!(response.status().as_u16(), 200, "{}", response.text().await.unwrap());
@@ -368,7 +371,7 @@ async fn a_ban_applies_to_every_auction_immediately() {
         assert_eq!(reply.code.as_deref(), Some("barred"), "{lot}: {reply:?}");
     }
     assert_eq!(chat("after").await, "quiet");
-    assert_eq!(refresh(&node, bob["key"].as_str().unwrap()).await.0, 403);
+    assert_eq!(refresh(&node, bob["refresh_token"].as_str().unwrap()).await.0, 403);
     // The existing bid stands, because a live price never falls. The ban can be lifted.
     assert_eq!(
         api.auction("lot-a").await.unwrap().leader.as_deref(),
@@ -445,7 +448,7 @@ async fn run_user(nodes: Vec<String>, mut session: Value, calls: Calls) {
         for call in [
             http.get(format!("{node}/api/v1/me")).bearer_auth(&first),
             bid.json(&json!({"amount": 1_000 + 100 * turn})),
-            refresh_request.json(&json!({"key": session["key"]})),
+            refresh_request.json(&json!({"refresh_token": session["refresh_token"]})),
         ] {
             let (status, reply): (u16, Value) = match call.send().await {
                 Ok(response) => (response.status().as_u16(), response.json().await.unwrap_or_default()),
@@ -513,13 +516,26 @@ async fn the_rust_client_supports_the_web_app_flows() {
     assert!(ann.bid("jar", 5_000, "k").await.unwrap().ok);
     poll_json(&cluster, 0, "jar", |jar| jar["outcome"] == "sold").await;
     assert_eq!(ann.order("jar").await.unwrap().amount, 5_000);
-    let pay = OrderAction::Pay { method: String::new() };
-    for (who, step, stage) in [(&ann, pay, "held"), (&selling, OrderAction::Settle, "settled")] {
-        assert_eq!(who.advance_order("jar", &step).await.unwrap().stage, stage);
+    let amount = ann.check_out("jar", &shipping_address()).await.unwrap().amount_due;
+    let pay = OrderAction::Pay {
+        method: String::new(),
+        amount,
+    };
+    let ship = OrderAction::Ship {
+        carrier: "Pickup".into(),
+        tracking_number: String::new(),
+    };
+    for (who, action, state) in [
+        (&selling, OrderAction::SetDeadline { hours: 1 }, "awaiting_payment"),
+        (&ann, pay, "paid"),
+        (&selling, ship, "shipped"),
+        (&ann, OrderAction::ConfirmDelivery, "delivered"),
+    ] {
+        assert_eq!(who.advance_order("jar", &action).await.unwrap().state, state);
     }
     let watched = ann.my_auctions("watching", None).await.unwrap().items;
-    let stages = watched.iter().map(|one| &one.order.as_ref().unwrap().stage);
-    assert!(stages.eq(["settled"]));
+    let states = watched.iter().map(|one| &one.order.as_ref().unwrap().state);
+    assert!(states.eq(["delivered"]));
 
     let slow = ModerationAction::Slow { s: 5 };
     let rules = selling.moderate_chat("lamp", &slow).await.unwrap();
@@ -527,7 +543,7 @@ async fn the_rust_client_supports_the_web_app_flows() {
     assert_eq!(selling.chat_settings("lamp").await.unwrap(), rules);
     assert_eq!(ann.moderate_chat("lamp", &slow).await.unwrap_err().code(), Some("auth"));
 
-    let out = json!({"key": ann.session().unwrap().borrow().key, "everywhere": true});
+    let out = json!({"refresh_token": ann.session().unwrap().borrow().refresh_token, "everywhere": true});
     assert_eq!(post(node, "/api/v1/auth/sign-out", &out).await.0, 204);
     assert_eq!(ann.order("jar").await.unwrap_err().code(), Some("session_ended"));
 }

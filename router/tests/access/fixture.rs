@@ -133,7 +133,7 @@ impl Fixture {
     pub(super) async fn target(&self, path: &str, phase: &str) -> Target {
         let auction = format!("lot{}", self.targets.replace(self.targets.get() + 1));
         let is_admin = path.contains("/admin/");
-        let mut path = path.replace("{good}", "{media}");
+        let mut path = path.to_owned();
         if !phase.is_empty() {
             let owner = self.user(Role::Owner, &auction).unwrap();
             self.create_auction(&owner, &auction, phase).await;

@@ -74,11 +74,11 @@ fn outcome_without_staff_role(outcomes: &str, role: Role) -> char {
     outcome_of(outcomes, if is_staff { Role::Member } else { role })
 }
 
-/// A row of [`OPERATIONS`], for the operation's path or its deprecated path.
+/// A row of [`OPERATIONS`].
 struct Rule {
     operation: &'static str,
     method: &'static str,
-    path: String,
+    path: &'static str,
     phase: &'static str,
     body: &'static str,
     outcomes: &'static str,
@@ -86,23 +86,18 @@ struct Rule {
 
 impl Rule {
     fn all() -> Vec<Rule> {
-        let api: Value = serde_json::from_str(&router::openapi()).unwrap();
-        let mut rules = Vec::new();
-        for &(operation, phase, body, outcomes) in OPERATIONS {
+        let rules = OPERATIONS.iter().map(|&(operation, phase, body, outcomes)| {
             let (method, path) = operation.split_once(' ').unwrap();
-            let listed = api["paths"].as_object().unwrap().iter();
-            let deprecated = listed.filter(|(_, item)| item[method]["x-replaced-by"] == path);
-            let paths = deprecated.map(|(old, _)| old.clone()).chain([path.to_owned()]);
-            rules.extend(paths.map(|path| Rule {
+            Rule {
                 operation,
                 method,
                 path,
                 phase,
                 body,
                 outcomes,
-            }));
-        }
-        rules
+            }
+        });
+        rules.collect()
     }
 
     fn expected(&self, role: Role, since: Since) -> char {
@@ -135,7 +130,7 @@ impl Rule {
     async fn send(&self, fixture: &Fixture, target: &mut Target, token: Option<&str>) -> char {
         let outcome = fixture.request(self.method, target, self.body, token).await;
         if outcome == '+' && self.method != "get" {
-            *target = fixture.target(&self.path, self.phase).await;
+            *target = fixture.target(self.path, self.phase).await;
         }
         outcome
     }
@@ -163,7 +158,7 @@ fn every_operation_has_a_rule() {
 async fn every_role_has_exactly_its_stored_permissions() {
     let (fixture, mut mismatches) = (Fixture::new().await, Vec::new());
     for rule in Rule::all() {
-        let (mut target, mut wrong) = (fixture.target(&rule.path, rule.phase).await, Vec::new());
+        let (mut target, mut wrong) = (fixture.target(rule.path, rule.phase).await, Vec::new());
         for (role, since) in callers() {
             let user = fixture.user(role, &target.auction);
             user.iter().for_each(|user| apply(&fixture, user, since));
@@ -204,7 +199,7 @@ async fn every_scope_has_exactly_its_permissions_while_its_creator_has_them() {
         apply(&fixture, &creator, since);
     }
     for rule in Rule::all() {
-        let (mut target, mut wrong) = (fixture.target(&rule.path, rule.phase).await, Vec::new());
+        let (mut target, mut wrong) = (fixture.target(rule.path, rule.phase).await, Vec::new());
         for (scope, since, token) in &tokens {
             let outcome = rule.send(&fixture, &mut target, Some(token)).await;
             if !rule.expected_for_scope(scope, *since).contains(&outcome) {
@@ -230,7 +225,7 @@ async fn a_banned_users_data_token_opens_only_their_own_data() {
     };
     let mut mismatches = Vec::new();
     for (number, rule) in Rule::all().iter().enumerate() {
-        let mut target = fixture.target(&rule.path, rule.phase).await;
+        let mut target = fixture.target(rule.path, rule.phase).await;
         let expected = if OWN_DATA.contains(&rule.operation) {
             vec!['+']
         } else {

@@ -72,7 +72,7 @@ async fn background_client(api: Api, http: reqwest::Client, auction: String, tok
         ticker.tick().await;
         let node = &api.nodes()[n % api.nodes().len()];
         let upload = http
-            .post(format!("{node}/api/v1/auctions/{auction}/goods"))
+            .post(format!("{node}/api/v1/auctions/{auction}/media"))
             .bearer_auth(&token)
             .header("tus-resumable", "1.0.0")
             .header("upload-length", 1_000)

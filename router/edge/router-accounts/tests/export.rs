@@ -54,7 +54,7 @@ async fn an_export_is_complete() {
     assert_eq!((status.as_u16(), &all["name"]), (200, &json!("ann")), "{all}");
     let many = |list: &str| all[list].as_array().unwrap().len();
     assert_eq!((many("auctions"), many("bids")), (251, 300));
-    assert_eq!(many("messages"), many("said"));
+    assert_eq!((many("messages"), all.get("said")), (0, None));
     let last = &all["bids"][299];
     assert_eq!((&last["seq"], &last["amount"]), (&json!(600), &json!(60_800)));
 

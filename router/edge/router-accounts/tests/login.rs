@@ -166,7 +166,8 @@ async fn a_long_pause_restarts_a_login_but_never_a_link() {
         let yesterday_ms = wall_ms() - 86_400_000;
         let (flow, cookie) =
             LoginFlow::begin(&signer, "oidc", "/s/1", "", account.as_ref(), yesterday_ms, [1; 16]).unwrap();
-        site.cookies.insert("rushroom-signin".into(), cookie);
+        site.cookies
+            .insert(format!("rushroom-signin-{}", &flow.state[..12]), cookie);
         let callback = format!("{PUBLIC_URL}/auth/oidc/callback?code=x&state={}", flow.state);
         let arrival = site.follow(&callback).await;
         assert!(arrival.starts_with(&format!("/s/1#{outcome}=")), "{arrival}");

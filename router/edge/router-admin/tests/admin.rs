@@ -63,8 +63,8 @@ async fn operators_write_and_auditors_read() {
     // path | method | allowed for auditors
     let table = [
         ("versions", Method::GET, true),
-        ("shards/3/image", Method::GET, false),
-        ("shards/3/image?dry_run=true", Method::GET, false),
+        ("shards/3/backup", Method::GET, false),
+        ("shards/3/backup?dry_run=true", Method::GET, false),
         ("shards/3/restore", Method::POST, false),
         ("shards/3/unsafe-recover", Method::POST, false),
     ];
@@ -164,7 +164,7 @@ async fn a_region_policy_is_a_map_change() {
 async fn a_backup_has_a_body_and_metadata() {
     let kit = open().await;
     let olga = token(&kit, "olga", Rights::OPERATOR);
-    let whole = call(&kit, Method::GET, "shards/3/image")
+    let whole = call(&kit, Method::GET, "shards/3/backup")
         .bearer_auth(&olga)
         .send()
         .await
@@ -174,11 +174,11 @@ async fn a_backup_has_a_body_and_metadata() {
     assert_eq!(kit.fake.last_backup_requester(), "olga");
     assert_eq!(whole.headers()["content-type"], "application/octet-stream");
     assert_eq!(whole.bytes().await.unwrap(), "all of it");
-    let (status, head) = send_json(call(&kit, Method::GET, "shards/3/image?dry_run=true").bearer_auth(&olga)).await;
+    let (status, head) = send_json(call(&kit, Method::GET, "shards/3/backup?dry_run=true").bearer_auth(&olga)).await;
     assert_eq!((status.as_u16(), &head["shard"]), (200, &json!(3)));
-    let (status, why) = send_json(call(&kit, Method::GET, "shards/5/image").bearer_auth(&olga)).await;
+    let (status, why) = send_json(call(&kit, Method::GET, "shards/5/backup").bearer_auth(&olga)).await;
     assert_eq!((status.as_u16(), &why["refused"]["code"]), (409, &json!("not_leader")));
-    let (status, _) = send_json(call(&kit, Method::GET, "shards/x/image").bearer_auth(&olga)).await;
+    let (status, _) = send_json(call(&kit, Method::GET, "shards/x/backup").bearer_auth(&olga)).await;
     assert_eq!(status, 404);
 }
 
@@ -214,12 +214,10 @@ async fn a_restore_reports_its_result_or_streams_progress() {
         (response[1].0.as_str(), &response[1].1["refused"]["code"]),
         ("refused", &json!("gives_up"))
     );
-    for name in ["drop_unreadable", "give_up_unreadable"] {
-        let (status, _) = send_json(recover(json!({"force": name, name: true}))).await;
-        let request = kit.fake.last_restore();
-        assert_eq!((status.as_u16(), request.force.as_deref()), (200, Some(name)));
-        assert!(request.drop_unreadable && request.backup.is_none(), "{name}");
-    }
+    let (status, _) = send_json(recover(json!({"force": "lost", "drop_unreadable": true}))).await;
+    let request = kit.fake.last_restore();
+    assert_eq!((status.as_u16(), request.force.as_deref()), (200, Some("lost")));
+    assert!(request.drop_unreadable && request.backup.is_none());
 }
 
 #[tokio::test]

@@ -63,7 +63,7 @@ async fn sellers_relist_only_their_own_auctions() {
             (Method::PUT, edit.as_str(), &old, 200),
         ] {
             let mut body = item(id);
-            body["again_of"] = json!(of);
+            body["relist_of"] = json!(of);
             if method == Method::PUT {
                 body["version"] = json!(1);
             }

@@ -77,7 +77,7 @@ async fn moderators_see_and_unmute_muted_users() {
     let (seller, ann) = (kit.guest("seller").await, kit.guest("bidder").await);
     chat.seller.set(Id::parse(&seller.id).unwrap()).unwrap();
     kit.live(&seller, "tea").await;
-    let path = "/api/v1/auctions/tea/chat/orders";
+    let path = "/api/v1/auctions/tea/chat/moderation";
     let eve = json!([{"who": "eve", "until_ms": LATER_MS + 600_000}]);
     // time | user | minutes | muted users afterwards
     for (now_ms, who, minutes, silenced) in [
@@ -86,16 +86,14 @@ async fn moderators_see_and_unmute_muted_users() {
         (LATER_MS, "eve", 0, &json!([])),
     ] {
         *chat.now_ms.lock() = now_ms;
-        let order = json!({"kind": "quiet", "who": who, "minutes": minutes});
+        let order = json!({"kind": "mute", "who": who, "minutes": minutes});
         for (method, body) in [(Method::POST, order), (Method::GET, Value::Null)] {
             let (status, response) = kit.call(method, path, Some(&seller), body).await;
             assert_eq!(
-                (status.as_u16(), &response["quiet"]),
+                (status.as_u16(), &response["muted"]),
                 (200, silenced),
                 "{who}: {response}"
             );
-            assert_eq!(&response["muted"], silenced, "{who}: {response}");
-            assert_eq!(response["moderators"], response["hosts"], "{response}");
         }
     }
     let (status, refused) = kit.call(Method::GET, path, Some(&ann), Value::Null).await;
@@ -103,7 +101,9 @@ async fn moderators_see_and_unmute_muted_users() {
     let mut viewer = kit.authed_socket(&ann).await;
     viewer.join("tea").await;
     let response = viewer.until(&["house"]).await;
-    assert_eq!(response["house"].get("quiet"), None, "{response}");
+    for name in ["muted", "quiet"] {
+        assert_eq!(response["house"].get(name), None, "{response}");
+    }
 
     let (moderator, slow) = (kit.staff("mo", Rights::MODERATOR), json!({"kind": "slow", "s": 5}));
     assert_eq!(kit.call(Method::POST, path, Some(&moderator), slow).await.0, 200);

@@ -202,7 +202,7 @@ async fn the_unique_viewer_count_survives_a_redis_flush() {
     let mut bob = kit.authed_socket(&kit.member("bob")).await;
     ann.join("tea").await;
     bob.join("tea").await;
-    while ann.until(&["counts"]).await["came"] != 2 {}
+    while ann.until(&["counts"]).await["unique_viewers"] != 2 {}
     let forgets = Command::new("redis-cli")
         .args(["-u", redis.variable("REDIS"), "flushall"])
         .status();
@@ -210,12 +210,12 @@ async fn the_unique_viewer_count_survives_a_redis_flush() {
     let mut cat = kit.authed_socket(&kit.member("cat")).await;
     cat.join("tea").await;
     // Redis now knows only the last viewer.
-    let came = loop {
+    let unique_viewers = loop {
         let counts = ann.until(&["counts"]).await;
-        assert_eq!(counts["unique_viewers"], counts["came"]);
-        if counts["came"] != 2 {
-            break counts["came"].clone();
+        assert_eq!(counts["unique_viewers"], counts["came"], "the deprecated name");
+        if counts["unique_viewers"] != 2 {
+            break counts["unique_viewers"].clone();
         }
     };
-    assert_eq!(came, 3);
+    assert_eq!(unique_viewers, 3);
 }

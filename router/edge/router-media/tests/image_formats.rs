@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 /// Returns the status, the content type and whether the response is immutable.
 async fn got(kit: &TestEdge, path: &str, accept: &str) -> (u16, String, bool) {
-    let asked = kit.http.get(kit.url(&format!("/goods/tea/{path}")));
+    let asked = kit.http.get(kit.url(&format!("/item-media/tea/{path}")));
     let answer = asked.header("accept", accept).send().await.unwrap();
     let text = |name: &str| answer.headers()[name].to_str().unwrap().to_owned();
     let keep = answer.headers().contains_key("cache-control") && text("cache-control").contains("immutable");
@@ -87,6 +87,19 @@ async fn avif_falls_back_to_webp_until_it_exists() {
 }
 
 #[tokio::test]
+async fn urls_of_earlier_releases_still_load() {
+    let (kit, store) = edge_with_photo().await;
+    let pixels = Bytes::from_static(b"pixels");
+    store.put("tea", "photo", "w320.webp", pixels.clone()).await.unwrap();
+    let (_, gallery) = kit.get("/api/v1/auctions/tea/media").await;
+    assert_eq!(gallery["items"][0]["at"], "/item-media/tea/photo", "{gallery}");
+    for path in ["/goods/tea/photo/w320.webp", "/goods/tea/cover"] {
+        let response = kit.http.get(kit.url(path)).send().await.unwrap();
+        assert_eq!(response.bytes().await.unwrap(), pixels, "{path}");
+    }
+}
+
+#[tokio::test]
 async fn a_deleted_image_is_not_revalidated() {
     let store = MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true);
     let goods = Some(store.clone());
@@ -97,7 +110,7 @@ async fn a_deleted_image_is_not_revalidated() {
     .await;
     // Returns the status and ETag of a conditional request.
     let look = async |file: &str, tag: &str| {
-        let asked = kit.http.get(kit.url(&format!("/goods/tea/photo/{file}")));
+        let asked = kit.http.get(kit.url(&format!("/item-media/tea/photo/{file}")));
         let response = asked.header("if-none-match", tag).send().await.unwrap();
         let tag = response
             .headers()

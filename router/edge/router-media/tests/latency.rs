@@ -45,9 +45,9 @@ async fn samples_get_no_reply_and_malformed_frames_get_an_error() {
     let kit = TestEdge::new().await;
     let mut ws = kit.socket().await;
     let fine = [
-        json!({"t": "seen", "legs": {"whole": 120.5, "hammer": 90}}),
-        json!({"t": "seen", "legs": {"whole": "long", "else": -1e300}}),
-        json!({"t": "seen", "legs": {}}),
+        json!({"t": "latency", "legs": {"whole": 120.5, "hammer": 90}}),
+        json!({"t": "latency", "legs": {"whole": "long", "else": -1e300}}),
+        json!({"t": "latency", "legs": {}}),
     ];
     // More than the sample limit.
     for frame in fine.iter().cycle().take(30) {
@@ -57,8 +57,8 @@ async fn samples_get_no_reply_and_malformed_frames_get_an_error() {
     assert_eq!(ws.until(&["pong", "problem", "closed"]).await["t"], "pong");
     let long = "v".repeat(200);
     for frame in [
-        json!({"t": "seen"}),
-        json!({"t": "seen", "legs": [1]}),
+        json!({"t": "latency"}),
+        json!({"t": "latency", "legs": [1]}),
         json!({"t": "capture"}),
         json!({"t": "capture", "media": 7}),
         json!({"t": "capture", "media": long}),

@@ -60,7 +60,7 @@ async fn with(store: MediaStore) -> TestEdge {
 }
 
 async fn work(kit: &TestEdge, who: &TestUser, query: &str) -> Value {
-    let path = format!("/api/v1/admin/work{query}");
+    let path = format!("/api/v1/admin/media-jobs{query}");
     let (status, page) = kit.call(Method::GET, &path, Some(who), json!({})).await;
     assert_eq!(status, StatusCode::OK, "{page}");
     page
@@ -68,7 +68,7 @@ async fn work(kit: &TestEdge, who: &TestUser, query: &str) -> Value {
 
 /// Status and code of a retry.
 async fn retry(kit: &TestEdge, who: &TestUser, of: &str) -> (u16, String) {
-    let path = format!("/api/v1/admin/work/{of}/retry");
+    let path = format!("/api/v1/admin/media-jobs/{of}/retry");
     let (status, response) = kit.call(Method::POST, &path, Some(who), json!({})).await;
     (status.as_u16(), response["code"].as_str().unwrap_or_default().into())
 }
@@ -132,7 +132,9 @@ async fn the_job_list_is_paged_and_restricted() {
     ] {
         // Owning the auction grants no access here.
         let sue = kit.staff("sue", rights);
-        let (status, _) = kit.call(Method::GET, "/api/v1/admin/work", Some(&sue), json!({})).await;
+        let (status, _) = kit
+            .call(Method::GET, "/api/v1/admin/media-jobs", Some(&sue), json!({}))
+            .await;
         assert_eq!(status.as_u16(), sees, "{rights:?}");
         assert_eq!(retry(&kit, &sue, "tea/a").await.0, retries, "{rights:?}");
     }
@@ -150,7 +152,7 @@ async fn the_job_list_is_paged_and_restricted() {
         [json!(["b", "d", "a"]), json!(["c"])].map(|page| page.as_array().unwrap().clone())
     );
     let (status, _) = kit
-        .call(Method::GET, "/api/v1/admin/work?cursor=x", Some(&abe), json!({}))
+        .call(Method::GET, "/api/v1/admin/media-jobs?cursor=x", Some(&abe), json!({}))
         .await;
     assert_eq!(status, StatusCode::BAD_REQUEST);
 }

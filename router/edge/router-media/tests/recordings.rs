@@ -84,11 +84,10 @@ async fn a_receipt_has_the_last_bids_and_a_clip() {
     let clip = &receipt["clip"];
     assert_eq!(clip["sold_at_ms"], (ZERO_S + 61) * 1_000);
     assert_eq!(
-        (&clip["moment_ms"], &clip["whole"]),
+        (&clip["moment_ms"], &clip["complete"]),
         (&json!(12_000), &json!(true)),
         "{clip}"
     );
-    assert_eq!(clip["complete"], clip["whole"]);
     let parts: Vec<&Value> = clip["parts"]
         .as_array()
         .unwrap()

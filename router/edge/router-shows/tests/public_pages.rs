@@ -60,7 +60,7 @@ async fn the_home_page_ranks_public_auctions() {
     let (status, page) = kit.call(Method::GET, "/api/v1/home", Some(&seller), json!({})).await;
     assert_eq!(status, 200, "{page}");
     assert_eq!(ids(&page), ["c-busy", "b-quiet", "a-paused", "e-sooner", "d-later"]);
-    assert_eq!(page["items"][0]["cover"], "/goods/c-busy/photo/w640.webp");
+    assert_eq!(page["items"][0]["cover"], "/item-media/c-busy/photo/w640.webp");
     let viewers: Value = (0..4).map(|n| page["items"][n]["viewers"].clone()).collect();
     assert_eq!(viewers, json!([1, 0, 0, null]));
     assert_eq!(page["items"][1]["ends_in_ms"], 60_000);

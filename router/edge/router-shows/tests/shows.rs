@@ -247,7 +247,7 @@ async fn the_queue_can_be_changed_while_a_lot_runs() {
     assert_eq!(queue(&show.post("/lots/a/relist", json!({})).await), queue(&relisted));
     let copy = &relisted["lots"][2];
     assert_eq!(copy["auction"], relisted["lots"][0]["relisted_as"], "{relisted}");
-    assert_eq!(copy["cover"], "/goods/a/photo/w640.webp");
+    assert_eq!(copy["cover"], "/item-media/a/photo/w640.webp");
     assert_eq!(
         show.post("/lots/d/requeue", json!({})).await["lots"][3]["status"],
         "queued"
@@ -455,7 +455,7 @@ async fn the_lobby_has_video_and_the_home_page_lists_the_show() {
     let card = &page["shows"][0];
     assert_eq!(
         [&card["seller_name"], &card["cover"]],
-        ["sue", "/goods/a/photo/w640.webp"]
+        ["sue", "/item-media/a/photo/w640.webp"]
     );
     assert_eq!((&card["viewers"], &page["items"][0]["show"]), (&json!(1), &card["id"]));
     show.close_lot();

@@ -19,7 +19,6 @@ async fn every_documented_client_frame_is_accepted() {
         json!({"t": "chat", "a": "tea", "id": "three", "text": "hello"}),
         json!({"t": "react", "a": "tea", "kind": "heart"}),
         json!({"t": "capture", "media": "none"}),
-        json!({"t": "seen", "legs": {"whole": 300.5}}),
         json!({"t": "latency", "legs": {"whole": 300.5}}),
         json!({"t": "watch", "what": "media", "a": "tea"}),
         json!({"t": "unwatch", "what": "media", "a": "tea"}),

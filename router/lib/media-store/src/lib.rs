@@ -118,8 +118,8 @@ pub struct MediaInfo {
     /// A tiny placeholder image as a `data:` URL, shown while a rendition loads.
     pub blur: String,
     /// Duration of a video, which is played from `index.m3u8`. `None` for an image.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub film_ms: Option<u64>,
+    #[serde(rename = "film_ms", default, skip_serializing_if = "Option::is_none")]
+    pub duration_ms: Option<u64>,
 }
 
 /// The type of an upload, detected from its magic bytes.

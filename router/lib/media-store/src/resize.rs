@@ -70,7 +70,7 @@ pub(crate) fn scale_and_encode(
                 .clamp(1, HEIGHT_MAX),
             sizes: images.iter().rev().map(DynamicImage::width).collect(),
             blur: format!("data:image/webp;base64,{}", STANDARD.encode(encode(&placeholder)?)),
-            film_ms: None,
+            duration_ms: None,
         },
     })
 }

@@ -235,7 +235,7 @@ impl MediaStore {
     #[erased::boxed]
     pub async fn has_renditions(&self, auction: &str, media_id: &str, info: &MediaInfo) -> Result<bool> {
         let mut names: Vec<String> = info.sizes.iter().map(|width| format!("w{width}.webp")).collect();
-        names.extend(info.film_ms.map(|_| "index.m3u8".to_owned()));
+        names.extend(info.duration_ms.map(|_| "index.m3u8".to_owned()));
         for name in names {
             if self.size(auction, media_id, &name).await?.is_none() {
                 return Ok(false);

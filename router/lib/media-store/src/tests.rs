@@ -324,7 +324,7 @@ async fn a_video_is_transcoded_in_an_isolated_sandbox() {
     })
     .await
     .unwrap();
-    assert_eq!((info.w, info.h, info.film_ms), (1_280, 720, Some(6_000)));
+    assert_eq!((info.w, info.h, info.duration_ms), (1_280, 720, Some(6_000)));
     assert!(done.into_inner() > 500_000);
     let index = String::from_utf8(file(&store, "f", "index.m3u8").await).unwrap();
     assert_eq!(index.matches("#EXT-X-STREAM-INF").count(), 2, "{index}");

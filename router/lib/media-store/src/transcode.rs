@@ -159,7 +159,7 @@ pub(crate) async fn to_hls(
     // A compromised poster run could have changed the HLS output, so validate it only now that nothing else will run.
     let out = dir.join("out");
     let (names, seconds) = hls_output::validate(&out).await?;
-    renditions.info.film_ms = Some((seconds * 1_000.0).round() as u64);
+    renditions.info.duration_ms = Some((seconds * 1_000.0).round() as u64);
     for name in names {
         let bytes = read_output(&out.join(&name)).await?;
         let put = store.put(auction, upload, &name, bytes).await;

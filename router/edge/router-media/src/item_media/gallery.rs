@@ -159,7 +159,7 @@ fn base_url(state: &ItemMediaState, host: &str, auction: &Id, media: &Id) -> Str
     format!("{plain}/until/{signature}")
 }
 
-/// The purpose string that binds a signature to one image or video.
+/// The purpose string that binds a signature to one image or video. Changing it would void the URLs that users hold.
 pub(super) fn signing_purpose(auction: &str, media: &str) -> String {
     format!("goods {auction}/{media}")
 }

@@ -61,7 +61,7 @@ async fn a_seller_sees_the_shared_photos_of_a_draft_that_has_left_its_show() {
     show.call(Method::DELETE, "/lots/copy", json!({})).await;
     let shared = media().await;
     assert_eq!(shared["items"], json!([]));
-    assert_eq!(shared["original_items"][0]["at"], "/goods/a/photo");
+    assert_eq!(shared["original_items"][0]["at"], "/item-media/a/photo");
 
     kit.fake.media.add_ready("copy", &seller.id, "own");
     assert_eq!(media().await.get("original_items"), None);
@@ -80,12 +80,12 @@ async fn a_copy_keeps_its_cover_outside_its_show() {
         assert_eq!(show.next(None).await["current"], lot);
         show.close_lot();
     }
-    let shared = "/goods/a/photo/w640.webp";
+    let shared = "/item-media/a/photo/w640.webp";
     assert_eq!(cover_path(&show.kit, "b").await, shared);
-    assert_eq!(cover_path(&show.kit, "own").await, "/goods/own/photo/w640.webp");
+    assert_eq!(cover_path(&show.kit, "own").await, "/item-media/own/photo/w640.webp");
     let jpeg = show.kit.http.get(show.kit.url("/item-media/b/cover?format=jpg"));
     let jpeg = jpeg.header("accept", "image/avif,*/*").send().await.unwrap();
-    assert_eq!(jpeg.url().path(), "/goods/a/photo/w640.jpg");
+    assert_eq!(jpeg.url().path(), "/item-media/a/photo/w640.jpg");
     let (status, _) = show.kit.get("/item-media/left/cover").await;
     assert_eq!(status, 409, "a draft has no public cover");
 

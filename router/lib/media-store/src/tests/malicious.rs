@@ -353,7 +353,7 @@ async fn check(kind: MediaKind, table: Vec<Case>) {
         upload_file(&store, &upload, bytes).await;
         let result = process(&store, &upload, "lot", kind, |_| {}).await;
         let expected = expected.map_err(ProcessError::permanent);
-        let size = result.as_ref().map(|info| (info.w, info.h, info.film_ms));
+        let size = result.as_ref().map(|info| (info.w, info.h, info.duration_ms));
         assert_eq!(size, expected.as_ref().copied(), "{what}");
         if let Ok(info) = result {
             assert!(

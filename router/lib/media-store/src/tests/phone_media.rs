@@ -276,7 +276,7 @@ async fn stills_and_slideshows_play_to_their_end_at_a_normal_frame_rate() {
     ] {
         let video = studio.encode(&format!("{args} {H264}"), name);
         let info = studio.check(&video, (64, 48), SRGB, TOLERANCE).await;
-        let duration_ms = info.film_ms.unwrap();
+        let duration_ms = info.duration_ms.unwrap();
         assert!(duration_ms.abs_diff(seconds * 1_000) <= 100, "{name}: {duration_ms} ms");
         let rate = studio.hls_stream("v", "r_frame_rate");
         assert!(matches!(rate.as_str(), "25/1" | "30/1"), "{name}: {rate}");
