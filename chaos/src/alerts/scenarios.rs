@@ -422,6 +422,6 @@ async fn rolling_upgrade(test: &mut AlertTest) -> Result<()> {
     test.expect_firing("an upgrade without `cluster upgrade`", &["RushroomUpgradeOpen"])
         .await?;
     test.start_timer();
-    ensure_success(&admin(test, "cluster upgrade --to 9")?)?;
+    ensure_success(&admin(test, "cluster upgrade --to 10")?)?;
     test.expect_resolved(&["RushroomUpgradeOpen"]).await
 }

@@ -136,9 +136,9 @@ const REFUSED: &[(&str, i32, &str)] = &[
         "refused [stale]: the plan is based on map version 99",
     ),
     (
-        "cluster upgrade --to 9",
+        "cluster upgrade --to 10",
         1,
-        "refused [version_newer]: node 1: its build supports up to cluster version 8, not 9",
+        "refused [version_newer]: node 1: its build supports up to cluster version 9, not 10",
     ),
     (
         "shard transfer-leader 1 --to 9",
@@ -195,15 +195,15 @@ async fn invalid_commands_are_refused_with_a_reason() {
         .output()
         .unwrap();
     assert_eq!(unreachable_node.status.code(), Some(3));
-    for reached in [2, 8] {
+    for reached in [2, 8, 9] {
         json(&cluster, &format!("cluster upgrade --to {reached} --wait"));
     }
     assert_eq!(json(&cluster, "status")["version"], 0, "something was stored");
     let versions = json(&cluster, "cluster version");
-    assert_eq!(versions["cluster_version"], 8);
+    assert_eq!(versions["cluster_version"], 9);
     let nodes = versions["nodes"].as_array().unwrap();
     assert!(
-        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 8),
+        nodes.len() == 3 && nodes.iter().all(|n| n["knows_up_to"] == 9),
         "{versions:#}"
     );
 }

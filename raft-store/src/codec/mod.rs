@@ -34,7 +34,7 @@ use proto::log::v1 as pb;
 use std::sync::Arc;
 
 /// The newest cluster version that this build supports. The `next` feature adds one, for testing rolling upgrades.
-pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 9 } else { 8 };
+pub const MAX_CLUSTER_VERSION: u32 = if cfg!(feature = "next") { 10 } else { 9 };
 /// The newest log entry format that this build reads.
 pub(crate) const MAX_ENTRY_FORMAT: u32 = if cfg!(feature = "next") { 2 } else { 1 };
 

@@ -13,7 +13,8 @@
 //! knows when that is no longer needed. Rules versions are logged so that a later replay applies each entry under the
 //! rules that were in force at its position.
 //!
-//! The exception is a cluster below `MIN_CLUSTER_VERSION`, which this build cannot serve. See `host::migration`.
+//! The exception is a cluster below `MIN_CLUSTER_VERSION`, which this build cannot serve. It raises itself that far and
+//! no further. See `host::migration`.
 //!
 //! A new protobuf field that is safe to ignore needs no version, because readers skip unknown fields. `codec` rejects
 //! anything that must not be ignored (an entry format, a rules version, a step of a move) with `[version_newer]`.
@@ -23,7 +24,7 @@
 pub use crate::codec::MAX_CLUSTER_VERSION;
 
 use crate::codec::MAX_ENTRY_FORMAT;
-use disk::{Disk, replace_file};
+use disk::{Disk, OsDisk, replace_file};
 use parking_lot::Mutex;
 use placement::NodeId;
 use std::{
@@ -36,6 +37,8 @@ use tokio::sync::watch;
 
 /// The oldest cluster version at which this build serves. It is the newest of the previous release.
 pub const MIN_CLUSTER_VERSION: u32 = 8;
+/// The cluster version of this release's formats. A node may write one only once its cluster has this version.
+pub const RELEASE_CLUSTER_VERSION: u32 = 9;
 /// This build's version string.
 pub const BUILD_VERSION: &str = if cfg!(feature = "next") {
     concat!(env!("CARGO_PKG_VERSION"), "-next")
@@ -50,7 +53,7 @@ struct Formats {
 }
 
 fn formats_of(version: u32) -> Formats {
-    if version > MIN_CLUSTER_VERSION {
+    if version > RELEASE_CLUSTER_VERSION {
         Formats {
             log_entry: MAX_ENTRY_FORMAT,
             auction_rules: auction::RULES_VERSION,
@@ -166,6 +169,12 @@ pub(crate) fn recorded_version(disk: &impl Disk, dir: &Path) -> Option<u32> {
     String::from_utf8_lossy(&bytes).trim().parse().ok()
 }
 
+/// Whether the data directory belongs to a cluster whose version locks out every earlier release.
+#[must_use]
+pub fn excludes_earlier_releases(dir: &Path) -> bool {
+    recorded_version(&OsDisk, dir).is_some_and(|version| version > MIN_CLUSTER_VERSION)
+}
+
 /// Durably records `version` in the data directory. Must precede any write that uses that version.
 ///
 /// A version that is already recorded needs no write, so that a node can restart on a full disk.
@@ -179,7 +188,6 @@ pub(crate) fn mark_data_dir(disk: &impl Disk, dir: &Path, version: u32) -> io::R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use disk::OsDisk;
 
     #[test]
     fn data_dir_of_a_newer_version_is_refused() {
@@ -211,6 +219,11 @@ mod tests {
     }
 
     #[test]
+    fn version_9_keeps_the_rules_and_the_entry_format_of_version_8() {
+        assert_eq!((rules_of(9), formats_of(9).log_entry), (4, 1));
+    }
+
+    #[test]
     fn outdated_build_is_ignored_and_stops_itself() {
         // (our version, peer's cluster version, peer's newest version, peer accepted, we stop)
         let table = [
@@ -220,6 +233,8 @@ mod tests {
             (1, 1, 7, true, false),
             (7, 1, 0, false, false),
             (7, 0, 6, false, false),
+            (8, 8, 8, true, false),
+            (9, 8, 8, false, false),
             (1, MAX_CLUSTER_VERSION + 1, MAX_CLUSTER_VERSION + 1, false, true),
         ];
         for (ours, cluster, newest, accepted, stops) in table {
