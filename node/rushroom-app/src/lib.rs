@@ -53,6 +53,7 @@ use rushroom_observability::exit_status::{ExitMarker, exit_error};
 use rushroom_observability::health;
 use rushroom_observability::log_queue::LogQueue;
 use rushroom_rpc::roster::{LocalMember, Membership};
+use rushroom_tasks::join::peer_releases;
 use rushroom_tasks::media_backup::MediaBackup;
 use rushroom_tasks::migration::MigrationStatus;
 use rushroom_tasks::readiness::Readiness;
@@ -96,6 +97,7 @@ pub async fn run(mut config: Config, source: ConfigSource, log: Arc<LogQueue>, w
     permissions::set_node_umask(&config);
     let _temporary = use_temporary_directory(&mut config)?;
     raise_open_file_limit();
+    peer_releases::check(&config).await?;
     let exporter = metrics::install(config.node_id)?;
     crate::limits::report(&config);
     let http = HttpListeners::bind(&config)?;

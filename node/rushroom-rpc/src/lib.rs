@@ -11,5 +11,6 @@
 
 pub mod adapters;
 pub mod grpc;
+pub mod old_releases;
 pub mod roster;
 pub mod server;

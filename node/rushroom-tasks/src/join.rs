@@ -10,6 +10,7 @@
 //!
 //! Joining assigns no shards. The reconciler does that once the node responds.
 
+pub mod peer_releases;
 pub mod rebuild;
 pub mod stale_map;
 
@@ -150,7 +151,7 @@ pub async fn update_address(me: Node, tls: Option<Tls>, host: Host) {
     }
 }
 
-/// Tries the peers first, because those of an older release cannot reach this node until its address is in the map.
+/// Tries the peers first, and then this node.
 async fn report_address(me: &Node, tls: Option<&Tls>, map: &ClusterMap) -> Option<ClusterMap> {
     let others = map.nodes.values().filter(|node| node.id != me.id);
     for address in others.chain([me]).map(|node| &node.grpc) {

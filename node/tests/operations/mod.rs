@@ -4,6 +4,7 @@ pub(crate) mod backup_health;
 pub(crate) mod backup_stores;
 pub(crate) mod config;
 pub(crate) mod monitoring;
+pub(crate) mod old_releases;
 pub(crate) mod payments;
 pub(crate) mod quiet_logs;
 pub(crate) mod readiness;

@@ -345,9 +345,9 @@ fn report_from(node: NodeId, proto: pb::ObserveReply) -> Result<NodeReport, Deco
             })
             .collect(),
         led: led.collect(),
-        max_cluster_version: proto.max_cluster_version.max(1),
+        max_cluster_version: proto.max_cluster_version,
         build: proto.build,
-        voting: VotingStatus::from_proto(node, proto.voting.unwrap_or_default()),
+        voting: VotingStatus::from_proto(node, proto.voting.ok_or(DecodeError::Missing("voting"))?),
         is_short_of_disk: proto.short_of_disk,
     })
 }
@@ -398,4 +398,21 @@ fn op_from_proto(proto: pb::GroupOpRequest) -> Result<(ShardId, GroupOp, Option<
         PbOp::LeaveJoint(_) => GroupOp::LeaveJoint,
     };
     Ok((ShardId(proto.shard), op, members_from(proto.membership)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Such a node would pass its unconfirmed replicas off as voters.
+    #[test]
+    fn a_report_of_release_0_5_0_is_not_accepted() {
+        let current = report_to(&NodeReport::default());
+        assert!(report_from(NodeId(2), current.clone()).is_ok());
+        let old = pb::ObserveReply {
+            voting: None,
+            ..current
+        };
+        assert_eq!(report_from(NodeId(2), old).err(), Some(DecodeError::Missing("voting")));
+    }
 }

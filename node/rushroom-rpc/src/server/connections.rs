@@ -5,9 +5,10 @@
 //! that serves clients, and peers need not announce what a connection is for.
 //!
 //! A call that is meant for another node is refused, and its connection is closed so that the caller resolves that
-//! node's address again.
+//! node's address again. A call from a release that is too old is refused too (`old_releases`).
 
 use super::calls;
+use crate::old_releases;
 use admission::Controller;
 use futures_util::future::{BoxFuture, Either};
 use futures_util::{FutureExt as _, StreamExt as _};
@@ -18,8 +19,8 @@ use rushroom_tls::{AuthzLayer, Conn, Incoming, Tls, intended_node};
 use std::convert::Infallible;
 use std::future::{poll_fn, ready};
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::net::TcpListener;
@@ -135,10 +136,18 @@ impl Server {
         let caller = conn.connect_info();
         let misdirected = Arc::new(Notify::new());
         let must_close = misdirected.clone();
+        let old_release_log = Once::new();
         let service = service_fn(move |mut request: http::Request<RequestBody>| {
             if let Some(refusal) = refuse_misdirected(self.node, request.headers()) {
                 misdirected.notify_one();
                 return Either::Left(ready(Ok::<_, Infallible>(refusal)));
+            }
+            if let Some(refusal) = old_releases::refusal(request.headers()) {
+                old_release_log.call_once(|| {
+                    let caller = caller.identity.as_ref().map(tracing::field::display);
+                    tracing::error!(caller, "refused a peer: {}", refusal.message());
+                });
+                return Either::Left(ready(Ok(refusal.into_http())));
             }
             if !CONSENSUS_SERVICES
                 .iter()

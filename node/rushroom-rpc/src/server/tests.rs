@@ -215,6 +215,28 @@ fn a_call_for_another_node_reaches_no_service() {
 }
 
 #[test]
+fn a_call_from_a_release_before_0_6_0_reaches_no_service() {
+    let node = Node::start();
+    let endpoint = Channel::from_shared(format!("http://{}", node.address)).unwrap();
+    let channel_of = |user_agent| endpoint.clone().user_agent(user_agent).unwrap().connect_lazy();
+    node.client.block_on(async {
+        for service in [RAFT, SHARDS] {
+            // What 0.5.0 sends to a member and to a seed address.
+            for user_agent in ["rushroom-to/4 tonic/0.14.9", "tonic/0.14.9"] {
+                let status = call(&channel_of(user_agent), service).await;
+                assert_eq!(status.code(), Code::InvalidArgument);
+                assert!(status.message().starts_with("[too_old]"), "{status}");
+                assert!(status.message().contains("to 0.6.0 first"), "{status}");
+            }
+            assert_eq!(node.handled.try_iter().count(), 0);
+            let of_0_6_0 = channel_of("rushroom-to/4 tonic/0.14.11");
+            assert_eq!(call(&of_0_6_0, service).await.code(), Code::Aborted);
+            assert_eq!(node.handled.try_iter().count(), 1);
+        }
+    });
+}
+
+#[test]
 fn timeouts_follow_the_grpc_grammar() {
     for (text, micros) in [
         ("2S", 2_000_000),
