@@ -191,14 +191,11 @@ impl Services {
 
 /// Executes a plan, appends the report to `out` and returns the verdict.
 pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
-    let mut plan = options.load_plan()?;
+    let plan = options.load_plan()?;
     let seed = options.seed.or(plan.seed).unwrap_or(1);
     let default_dir = || format!("out/chaos-{}-{seed}", plan.name).into();
     let dir = std::path::absolute(options.out.clone().unwrap_or_else(default_dir))?;
     let binary = cluster::binary()?;
-    if plan.has_migration() && cluster::is_first_release(&binary)? {
-        plan.nodes.remove_stateless();
-    }
     if !sandbox::is_inside() {
         testbed::clear_output(&dir)?;
         Environment::install_services(&plan, &dir);
@@ -228,7 +225,7 @@ pub(crate) async fn run(options: &Options, out: &mut String) -> Result<Status> {
     };
     let testbed = Testbed::start(cluster, &plan.nodes, environment).await?;
     let version = testbed.read_cluster_version(1).await?;
-    testbed.cluster_version.send_replace(version);
+    testbed.cluster_version.set(version);
     if let Some(regions) = &plan.regions {
         regions::set_policy(regions, &testbed).await?;
     }
@@ -296,7 +293,7 @@ async fn execute(
     let overload = Overload::prepare(plan, &api).await?;
     let cards = services.start_card_sales(plan, api.nodes(), recorder, seed).await?;
     let shard_api = testbed.api(&testbed.member_ids(), api_options(seed, 1 << 63))?;
-    let initial_version = *testbed.cluster_version.borrow();
+    let initial_version = testbed.cluster_version.get();
     let rules_probe = open_rules_probe(plan, &shard_api, seed).await?;
     let trade = Trade::start(plan, seed, testbed, recorder, &[], show.as_ref()).await?;
     let back_office = services.start_back_office(plan, testbed, recorder, seed).await?;
@@ -332,24 +329,17 @@ async fn execute(
     let trade = trade.finish(plan, testbed, errors).await?;
     let sales = OptionFuture::from(cards.map(CardSales::finish)).await;
     errors.extend(sales.and_then(Result::err));
-    errors.extend(trade.record_orders(testbed, &services.webhooks, recorder).await.err());
-    wait_for_convergence(plan, testbed, errors).await;
+    errors.extend(trade.record_orders(&services.webhooks, recorder).await.err());
+    errors.extend(testbed.wait_for_equal_digests().await.err());
     if let Some(rules_probe) = rules_probe {
         rules_probe.finish(&shard_api).await?;
     }
-    if *testbed.cluster_version.borrow() > initial_version {
+    if testbed.cluster_version.get() > initial_version {
         rolling_upgrade::check_downgrade_refused(testbed).await?;
     }
     testbed.shut_down();
     record_restores(backups.take(), testbed, &trade, recorder).await;
     Ok(())
-}
-
-async fn wait_for_convergence(plan: &Plan, testbed: &Testbed, errors: &mut Vec<anyhow::Error>) {
-    errors.extend(testbed.wait_for_equal_digests().await.err());
-    if plan.has_migration() {
-        errors.extend(testbed.wait_for_heads().await.err());
-    }
 }
 
 async fn open_rules_probe(plan: &Plan, api: &client::Api, seed: u64) -> Result<Option<RulesProbe>> {

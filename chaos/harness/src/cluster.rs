@@ -75,7 +75,6 @@ impl Cluster {
             advertised[id as usize - 1].grpc = proxy_port;
         }
         let bootstrap = local_cluster::bootstrap_lines(options.shards, &advertised);
-        let bootstrap = for_binary(binary, bootstrap)?;
         if options.tls {
             let tls_dir = options.dir.join("tls");
             if tls_dir.exists() {
@@ -274,22 +273,6 @@ impl Cluster {
     pub fn panics(&self) -> Vec<String> {
         self.nodes.iter().flat_map(Node::panics).collect()
     }
-}
-
-/// Whether `binary` is release 0.1.0, which knows `initial_members` only by its old name.
-pub fn is_first_release(binary: &Path) -> Result<bool> {
-    let output = Command::new(binary).args(["config", "default"]).output();
-    let output = output.with_context(|| format!("starting {}", binary.display()))?;
-    Ok(!String::from_utf8_lossy(&output.stdout).contains("initial_members"))
-}
-
-/// Adapts bootstrap lines to `binary`.
-pub fn for_binary(binary: &Path, bootstrap: String) -> Result<String> {
-    Ok(if is_first_release(binary)? {
-        bootstrap.replace("initial_members", "founders")
-    } else {
-        bootstrap
-    })
 }
 
 /// A random free port below the ephemeral range.

@@ -29,7 +29,7 @@ pub use payments::{
     CardAudit, CardLedger, CardOrder, CardPlan, CardSale, ProviderCharge, ProviderFaults, ProviderMovement,
     ProviderTransfer,
 };
-pub use readiness::{Isolation, Maintenance, ReadinessProbe};
+pub use readiness::{Isolation, ReadinessProbe};
 pub use recovery::{Impostor, NodeRepair, RestoredBranch};
 pub use regions::{ClockFrame, LastBid, QuietPeriod, RegionLink, RegionLoss, RegionSetup, SlowFsync};
 
@@ -543,9 +543,6 @@ pub enum Record {
     /// See [`Isolation`].
     #[serde(rename = "cut")]
     Isolation(Isolation),
-    /// See [`Maintenance`].
-    #[serde(rename = "maintenance")]
-    Maintenance(Maintenance),
     /// See [`QuietPeriod`].
     #[serde(rename = "quiet")]
     QuietPeriod(QuietPeriod),

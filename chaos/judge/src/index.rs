@@ -6,10 +6,10 @@
 use crate::history::{
     AcknowledgedWrite, Backlog, CardAudit, CardLedger, CardOrder, CardPlan, CardSale, ClockFrame, ClockStall,
     CommandResult, Completion, CrowdRequest, Destruction, End, ExternalEffects, FaultEvent, History, Impostor,
-    Invocation, Isolation, LastBid, Located, Location, Log, Maintenance, Meta, Nanos, NodeRepair, OrderAction,
-    OrderState, OrderWebhook, OverloadPeriod, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, QuietClose,
-    QuietPeriod, ReadinessProbe, Record, RegionLoss, RestoredBackup, RestoredBranch, RestoredCluster, RestoredCopy,
-    Role, Sale, SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
+    Invocation, Isolation, LastBid, Located, Location, Log, Meta, Nanos, NodeRepair, OrderAction, OrderState,
+    OrderWebhook, OverloadPeriod, ParcelState, ProviderCharge, ProviderFaults, ProxyBid, QuietClose, QuietPeriod,
+    ReadinessProbe, Record, RegionLoss, RestoredBackup, RestoredBranch, RestoredCluster, RestoredCopy, Role, Sale,
+    SellerBooks, ShowState, Subscription, VideoFrame, ViewerEvent,
 };
 use std::collections::{BTreeMap, HashMap};
 
@@ -177,7 +177,6 @@ pub(crate) struct HistoryIndex<'h> {
     /// Sorted by time.
     pub(crate) probes: Vec<(&'h ReadinessProbe, Location)>,
     pub(crate) isolations: Vec<(&'h Isolation, Location)>,
-    pub(crate) maintenance: Vec<&'h Maintenance>,
     /// Latest time of any operation, viewer or nemesis record.
     pub(crate) last: Nanos,
     /// Earliest such time.
@@ -269,7 +268,6 @@ impl<'h> HistoryIndex<'h> {
             Record::NodeRepair(repair) => self.disaster.repairs.push((repair, at.location)),
             Record::ReadinessProbe(probe) => self.probes.push((probe, at.location)),
             Record::Isolation(isolation) => self.isolations.push((isolation, at.location)),
-            Record::Maintenance(period) => self.maintenance.push(period),
             Record::QuietPeriod(quiet) => self.regions.quiet = Some((quiet, at.location)),
             Record::ClockFrame(frame) => self.regions.clock_frames.push((frame, at.location)),
             Record::LastBid(bid) => self.regions.last_bids.push((bid, at.location)),

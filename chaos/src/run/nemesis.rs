@@ -12,7 +12,6 @@ mod histories;
 mod lagging;
 mod latent;
 mod leadership;
-mod migration;
 mod network;
 mod operations;
 mod process;
@@ -212,8 +211,6 @@ impl Nemesis<'_> {
             Kind::RestoreBeside => Box::pin(copy::restore_beside(testbed, self.recorder, id, step)).await,
             Kind::RollingRestart => operations::rolling_restart(testbed).await,
             Kind::TransferLeaders => leadership::transfer(testbed, self.auctions, step, first()?).await,
-            Kind::Migrate => Box::pin(migration::migrate(testbed, self.recorder, step)).await,
-            Kind::AbandonMigration => Box::pin(migration::abandon(testbed, self.recorder, self.auctions, step)).await,
             Kind::Roll | Kind::Downgrade | Kind::Upgrade => self.change_builds(step, targets).await,
         }
     }

@@ -166,10 +166,6 @@ impl Plan {
         self.kinds().contains(&FaultKind::Roll)
     }
 
-    pub(crate) fn has_migration(&self) -> bool {
-        self.kinds().contains(&FaultKind::Migrate)
-    }
-
     /// `settings` as a node's environment variables.
     pub(crate) fn setting_variables(&self) -> Vec<(String, String)> {
         let variable = |(key, value): (&String, &toml::Value)| {

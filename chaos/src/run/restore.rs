@@ -61,18 +61,10 @@ async fn restore_and_read(
     Ok(())
 }
 
-/// A restore ends by repairing what its shards disagree on, so all of them must be restored at once. Release 0.1.0
-/// cannot do that, and repairs nothing.
+/// A restore ends by repairing what its shards disagree on, so all of them must be restored at once.
 async fn restore_shards(testbed: &Testbed, url: &str) -> Result<()> {
-    let restore = ["restore", "--from", url, "--force", "a drill"];
-    let help = testbed.admin(&["restore", "--help"]).await?;
-    if String::from_utf8_lossy(&help.stdout).contains("--all") {
-        return testbed.admin(&[&restore[..], &["--all"]].concat()).await.map(drop);
-    }
-    for shard in (1..=testbed.options.shards).map(|shard| shard.to_string()) {
-        testbed.admin(&[&restore[..], &["--shard", &shard]].concat()).await?;
-    }
-    Ok(())
+    let restore = ["restore", "--from", url, "--force", "a drill", "--all"];
+    testbed.admin(&restore).await.map(drop)
 }
 
 /// The last event that came from the backup. A live auction resumes when it is restored, and gains events of its own.

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   old old old --> next old old   `cluster upgrade` is refused while old builds run
-//!                   next next next --> cluster upgrade: new rules and a new log entry format
+//!                   next next next --> cluster upgrade
 //!   then:  an existing auction keeps its rules and a new one gets the new rules, on every replica
 //!          the old build refuses its data directory and cannot join, both with [version_newer]
 //! ```
@@ -34,7 +34,7 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The error code of every version mismatch.
 const VERSION_ERROR: &str = "[version_newer]";
 /// The cluster version of the `next` feature, which changes the rules.
-pub(super) const NEXT_RULES_VERSION: u32 = 9;
+pub(super) const NEXT_RULES_VERSION: u32 = 10;
 
 /// Restarts those of `targets` that run the old build with the next one, one after the other, and returns them.
 pub(super) async fn restart(
@@ -100,7 +100,7 @@ async fn check_upgrade_refused(target: UpgradeTarget, testbed: &Testbed, old_id:
     };
     let to = resolve(target, testbed, upgraded_id).await?;
     // The old build has bootstrapped the cluster at its own highest version.
-    if to == *testbed.cluster_version.borrow() {
+    if to == testbed.cluster_version.get() {
         return Ok(());
     }
     let mut command = testbed.admin_command_at(upgraded_id)?;
@@ -124,7 +124,7 @@ pub(super) async fn upgrade(target: UpgradeTarget, testbed: &Testbed, settle: Du
         let version = testbed.read_cluster_version(id).await?;
         ensure!(version == to, "node {id} reports cluster version {version}, not {to}");
     }
-    testbed.cluster_version.send_replace(to);
+    testbed.cluster_version.set(to);
     Ok(to)
 }
 

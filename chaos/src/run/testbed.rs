@@ -6,7 +6,6 @@
 mod admin;
 mod digests;
 mod environment;
-mod heads;
 pub(crate) mod network;
 pub(crate) mod sandbox;
 pub(crate) mod storage;
@@ -28,7 +27,6 @@ use std::{
     process::{Command, ExitStatus},
     time::{Duration, Instant},
 };
-use tokio::sync::watch;
 
 /// How long a node may take to stop, or to become ready.
 const NODE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +54,7 @@ pub(crate) struct Testbed {
     /// The nodes that start with another binary than `options.binary`.
     pub(crate) upgraded: RefCell<BTreeMap<u64, PathBuf>>,
     /// A cluster version that every node has reached.
-    pub(crate) cluster_version: watch::Sender<u32>,
+    pub(crate) cluster_version: Cell<u32>,
     admin_requests: Cell<usize>,
     http: reqwest::Client,
 }
@@ -71,7 +69,7 @@ impl Testbed {
             upgraded: RefCell::default(),
             options,
             environment,
-            cluster_version: watch::Sender::new(0),
+            cluster_version: Cell::new(0),
             admin_requests: Cell::new(0),
             http: client::tls::http().pool_max_idle_per_host(0).build()?,
         };
@@ -83,7 +81,6 @@ impl Testbed {
         let members = initial.iter().zip(&ports);
         let members = members.map(|(node, ports)| (node.member(), testbed.address(node.id), *ports));
         let bootstrap = local_cluster::bootstrap_lines_for(testbed.options.shards, members);
-        let bootstrap = cluster::for_binary(&testbed.options.binary, bootstrap)?;
         for (node, ports) in initial.iter().zip(ports) {
             testbed.launch(node, ports, &bootstrap)?;
         }

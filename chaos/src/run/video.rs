@@ -241,7 +241,7 @@ fn completion(st: &str) -> Completion {
     }
 }
 
-/// The node that serves a session, from its URL `…/NODE-ID`. Release 0.1.0 does not include it.
+/// The node that serves a session, from its URL `…/NODE-ID`.
 fn owner(session: &str) -> Option<u64> {
     session.rsplit('/').next()?.split_once('-')?.0.parse().ok()
 }

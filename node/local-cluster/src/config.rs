@@ -44,7 +44,7 @@ pub struct NodeConfig<'a> {
 }
 
 impl NodeConfig<'_> {
-    /// The file's text, for a node whose directory is `home`. No `roles` omit `node.roles`, which release 0.1.0 lacks.
+    /// The file's text, for a node whose directory is `home`. Without `roles` it has the default ones.
     pub fn to_toml(&self, home: &Path, ip: Ipv4Addr, roles: &[&str]) -> String {
         let roles = match roles {
             [] => String::new(),

@@ -5,8 +5,7 @@
 //! normally the bid's timestamp; see `timestamps` for the exception. Two disjoint intervals prove that the offset
 //! changed.
 //!
-//! - It may rise by at most 20 ms, because a gain takes bidding time away. For the same reason, the harness's clock
-//!   does not count a `maintenance` period here: nobody can bid then, so the shard clock must stand still.
+//! - It may rise by at most 20 ms, because a gain takes bidding time away.
 //! - It may fall by eps, plus the length of each fault or stall, plus eps for each of those. It may fall by any
 //!   amount while the shard has no open auction.
 //! - Eps is the clock's lead plus its grace period, and grows with the run's round trip. A fault or stall costs 600 ms
@@ -14,18 +13,15 @@
 //!
 //! Let A(t) be the total length of faults and stalls up to t, plus eps for each that has begun. The fall from i to j is
 //! too large iff (lo_i + A(inv_i)) - (hi_j + A(ret_j)) > eps, so a running maximum checks all pairs in one pass.
-//!
-//! The result is unknown unless an auction accepted bids both before and after each `maintenance` period.
 
 use super::{
     CheckResult,
     timestamps::{self, Backlogs, ClockReading},
 };
 use crate::{
-    history::{Maintenance, Meta, Nanos},
+    history::{Meta, Nanos},
     index::HistoryIndex,
 };
-use std::collections::HashSet;
 
 /// Largest proven gain that does not count as a jump.
 pub(super) const MAX_GAIN_MS: f64 = 20.0;
@@ -56,16 +52,6 @@ impl ClockReading {
         let read = self.read as f64;
         (read - super::ms(self.ret), read - super::ms(self.inv))
     }
-
-    /// The same bounds against a harness clock that stops during `maintenance`.
-    fn serving_offset_bounds(&self, maintenance: &[&Maintenance]) -> (f64, f64) {
-        let stopped_ms = |t: Nanos| {
-            let lengths = maintenance.iter().map(|period| (period.until.min(t) - period.t).max(0));
-            super::ms(lengths.sum())
-        };
-        let (lo, hi) = self.offset_bounds();
-        (lo + stopped_ms(self.ret), hi + stopped_ms(self.inv))
-    }
 }
 
 pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
@@ -76,29 +62,14 @@ pub(super) fn check(index: &HistoryIndex<'_>) -> CheckResult {
         let allowance = LossAllowance::of(index, shard, eps, &readings);
         out.judged += readings.len() as u64;
         let idle_ends = timestamps::idle_ends(index, shard);
-        let (rise, fall) = sweep(shard, &readings, &idle_ends, &allowance, &index.maintenance, &mut out);
+        let (rise, fall) = sweep(shard, &readings, &idle_ends, &allowance, &mut out);
         worst = (worst.0.max(rise), worst.1.max(fall));
     }
     out.figure("certain_rise_ms_max", worst.0);
     out.figure("certain_fall_ms_max", worst.1);
     timestamps::check_backlogs(index, &mut out);
     check_stall_share(index, &mut out);
-    check_bids_around_maintenance(index, &mut out);
     out
-}
-
-/// Marks the run inconclusive unless some auction accepted bids both before and after each maintenance period.
-fn check_bids_around_maintenance(index: &HistoryIndex<'_>, out: &mut CheckResult) {
-    let accepted = || index.ops.iter().filter(|op| op.inv.f == "bid" && op.ok().is_some());
-    for period in &index.maintenance {
-        let before: HashSet<_> = accepted()
-            .filter(|op| op.inv.t < period.t)
-            .map(|op| &op.inv.a)
-            .collect();
-        if !accepted().any(|op| op.inv.t > period.until && before.contains(&op.inv.a)) {
-            out.unknown("no auction accepted bids both before and after a maintenance period".to_owned());
-        }
-    }
 }
 
 fn sweep(
@@ -106,17 +77,15 @@ fn sweep(
     readings: &[ClockReading],
     idle_ends: &[u64],
     allowance: &LossAllowance,
-    maintenance: &[&Maintenance],
     out: &mut CheckResult,
 ) -> (f64, f64) {
     let (mut min_hi, mut max_lo): (Option<(f64, &ClockReading)>, Option<(f64, &ClockReading)>) = (None, None);
     let (mut rise_max, mut fall_max) = (0.0_f64, 0.0_f64);
     for reading in readings {
         let (lo, hi) = reading.offset_bounds();
-        let (serving_lo, serving_hi) = reading.serving_offset_bounds(maintenance);
         let pair = |other: &ClockReading| other.lines.iter().chain(&reading.lines).copied().collect::<Vec<_>>();
         if let Some((lowest, other)) = min_hi {
-            let gain = serving_lo - lowest;
+            let gain = lo - lowest;
             rise_max = rise_max.max(gain);
             if gain > MAX_GAIN_MS {
                 out.fail(
@@ -141,8 +110,8 @@ fn sweep(
                 max_lo = None;
             }
         }
-        if min_hi.is_none_or(|(lowest, _)| serving_hi < lowest) {
-            min_hi = Some((serving_hi, reading));
+        if min_hi.is_none_or(|(lowest, _)| hi < lowest) {
+            min_hi = Some((hi, reading));
         }
         let adjusted_lo = lo + allowance.at(reading.inv);
         if max_lo.is_none_or(|(highest, _)| adjusted_lo > highest) {
@@ -319,32 +288,6 @@ mod tests {
         ] {
             assert!(may_lose(bound, round_trip_ms, deadlines), "{what}");
             assert!(!may_lose(bound + 1, round_trip_ms, deadlines), "{what}");
-        }
-    }
-
-    #[test]
-    fn a_clock_must_stand_still_during_maintenance() {
-        // Two bids that are 9 s apart, with 5 s of maintenance between them.
-        for (second_auction, elapsed_ms, status) in [
-            ("x", 4_020, Status::Pass),
-            ("x", 4_021, Status::Fail),
-            ("y", 4_000, Status::Unknown),
-        ] {
-            const S: i64 = 1_000_000_000;
-            let mut records = vec![
-                json!({"k": "nem", "t": 2 * S, "id": 1, "ev": "start", "f": "migrate"}),
-                json!({"k": "maintenance", "t": 3 * S, "until": 8 * S}),
-                json!({"k": "nem", "t": 9 * S, "id": 1, "ev": "stop", "f": "migrate"}),
-            ];
-            for (op, a, t, ct) in [(1, "x", S, 1_000), (2, second_auction, 10 * S, 1_000 + elapsed_ms)] {
-                records.extend([
-                    json!({"k": "log", "a": a, "seq": 1, "ty": "open", "ct": 0}),
-                    json!({"k": "inv", "t": t, "p": op, "op": op, "f": "bid", "a": a, "idem": op.to_string()}),
-                    json!({"k": "ret", "t": t, "p": op, "op": op, "st": "ok", "ct": ct}),
-                ]);
-            }
-            let history = History::of(&serde_json::from_value::<Vec<_>>(records.into()).unwrap());
-            assert_eq!(check(&HistoryIndex::of(&history)).status(), status, "{elapsed_ms}");
         }
     }
 

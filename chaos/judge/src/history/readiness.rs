@@ -1,4 +1,4 @@
-//! Records of what nodes report as their readiness, and of when they were cut off or in maintenance.
+//! Records of what nodes report as their readiness, and of when they were cut off.
 
 use super::Nanos;
 use serde::{Deserialize, Serialize};
@@ -30,14 +30,4 @@ pub struct Isolation {
     pub until: Nanos,
     /// The isolated node.
     pub node: u64,
-}
-
-/// An interval in which every node was certainly stopped, or kept users out for an upgrade.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Maintenance {
-    /// Time just after the last node exited.
-    pub t: Nanos,
-    /// Time just before the last probes that found no node serving.
-    pub until: Nanos,
 }

@@ -47,7 +47,6 @@ fn every_record_type_keeps_its_tag() {
         "repair",
         "ready",
         "cut",
-        "maintenance",
         "end",
         "overload",
         "crowd",

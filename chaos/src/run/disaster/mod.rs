@@ -26,10 +26,7 @@ use client::{ApiOptions, SeededRng};
 use harness::{backup_store::BackupStore, clock};
 use judge::history::{CommandResult, Destruction, ExternalEffects, FaultEvent, Record, RestoredCluster};
 use serde_json::{Value, json};
-use std::{
-    sync::Arc,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 /// The seed moves the destruction and the earlier restore point by up to one backup interval.
@@ -179,13 +176,10 @@ impl<'a> Disaster<'a> {
             ..self.testbed.options.clone()
         };
         let testbed = Testbed::start(options, &self.plan.nodes, self.testbed.environment.successor()).await?;
-        testbed
-            .cluster_version
-            .send_replace(*self.testbed.cluster_version.borrow());
         let store = self.store()?;
         let (url, identity) = (store.url(BACKUP_PREFIX), store.identity.display().to_string());
-        let at = requested_ms.map(|ms| humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)));
-        let at = at.map(|at| at.to_string());
+        let at = requested_ms.map(|ms| jiff::Timestamp::from_millisecond(ms.cast_signed()));
+        let at = at.transpose()?.map(|at| at.to_string());
         let mut args = vec!["--json", "restore", "--all", "--from", &url, "--identity", &identity];
         if let Some(at) = &at {
             // The first restored cluster has backed up to the same location since.
@@ -237,7 +231,7 @@ impl<'a> Disaster<'a> {
         let trade = trade.finish(self.plan, testbed, errors).await?;
         errors.extend(cards.finish().await.err());
         let webhooks = &self.services.webhooks;
-        trade.record_orders(testbed, webhooks, self.recorder).await?;
+        trade.record_orders(webhooks, self.recorder).await?;
         errors.extend(testbed.wait_for_equal_digests().await.err());
         for token in &aborted.seller_tokens {
             let lots = destroyed

@@ -1,15 +1,12 @@
 //! Takes the lots that one buyer has won in a show from checkout to delivery, as one parcel.
 //!
-//! From cluster version 6 on, the clients also test the guarantees of C20. They hang up on a request before they repeat
-//! it, and send it once more after the next step. The buyer watches the parcel throughout. If it has a single lot, the
-//! buyer cancels while the seller confirms the payment.
+//! The clients also test the guarantees of C20. They hang up on a request before they repeat it, and send it once more
+//! after the next step. The buyer watches the parcel throughout. If it has a single lot, the buyer cancels while the
+//! seller confirms the payment.
 //!
 //! With a card processor, a parcel ends at its checkout. The card workload makes the payments.
 
-use super::{
-    ORDER_GUARANTEES_VERSION,
-    orders::{OrderClient, OrderRequest},
-};
+use super::orders::{OrderClient, OrderRequest};
 use crate::run::Recorder;
 use anyhow::Result;
 use client::SeededRng;
@@ -18,7 +15,6 @@ use judge::history::{ORDER_STATUSES, OrderAction, OrderState, ParcelState, Recor
 use reqwest::Method;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// The steps after which an order awaits its payment, and after which it is paid, as indexes of `ORDER_STATUSES`.
@@ -32,7 +28,6 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct Fulfilment<'a> {
     pub(super) client: &'a OrderClient,
     pub(super) recorder: &'a Recorder,
-    pub(super) cluster_version: &'a watch::Receiver<u32>,
     /// The parties' tokens.
     pub(super) buyer: &'a str,
     pub(super) seller: &'a str,
@@ -77,10 +72,6 @@ impl<'a> Fulfilment<'a> {
         }
     }
 
-    fn has_guarantees(&self) -> bool {
-        *self.cluster_version.borrow() >= ORDER_GUARANTEES_VERSION
-    }
-
     async fn take_steps(&self, mut rng: SeededRng, stop: &CancellationToken) -> Result<FinishedParcel> {
         let mut parcel = FinishedParcel {
             lots: self.lots.clone(),
@@ -96,10 +87,7 @@ impl<'a> Fulfilment<'a> {
             let think = Duration::from_millis(rng.between(THINK_MS.0, THINK_MS.1));
             stop.run_until_cancelled(tokio::time::sleep(think)).await;
             let (step, node) = (self.step(parcel.steps), rng.below(1 << 16) as usize);
-            if !self.has_guarantees() {
-                self.client.call(&step.request, node).await?;
-                parcel.steps += 1;
-            } else if parcel.steps == CHECKED_OUT && self.lots.len() == 1 {
+            if parcel.steps == CHECKED_OUT && self.lots.len() == 1 {
                 self.race(&mut parcel, node).await?;
             } else {
                 // The previous step's latency spreads the disconnects over the lifetime of a request.
@@ -195,7 +183,7 @@ impl<'a> Fulfilment<'a> {
         let mut last = Vec::new();
         for (turn, a) in self.lots.iter().cycle().enumerate() {
             tokio::time::sleep(WATCH_INTERVAL).await;
-            if self.lots.len() == 1 || !self.has_guarantees() {
+            if self.lots.len() == 1 {
                 continue;
             }
             let request = OrderRequest::get(format!("orders/{a}"), self.buyer);

@@ -54,7 +54,7 @@ impl Nemesis<'_> {
             Kind::KillLeader | Kind::PauseLeader | Kind::Rebalance => Target::Leader,
             Kind::KillFollower => Target::Follower,
             Kind::KillAll | Kind::PowerLoss | Kind::RollingRestart => Target::All,
-            Kind::Roll | Kind::Downgrade | Kind::Upgrade | Kind::Migrate | Kind::AbandonMigration => Target::All,
+            Kind::Roll | Kind::Downgrade | Kind::Upgrade => Target::All,
             Kind::RollBackWithLag
             | Kind::BadSectorWithLag
             | Kind::EioWithLag

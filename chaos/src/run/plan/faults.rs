@@ -140,11 +140,6 @@ fault_kinds! {
     StepAllClocks = "step-all-clocks",
     /// Delete the log segments of a second site's backup. It has `for_ms` to notice.
     LoseBackupObjects = "lose-backup-objects",
-    /// Stop all nodes of a release before 0.5.0, and start them in turn with `RUSHROOM_NEXT_BIN`. The last one starts
-    /// after the others have waited twice for `for_ms`. Nodes are killed while they wait and while they migrate.
-    Migrate = "migrate",
-    /// Likewise, but the last node keeps the release, and then the others return to it.
-    AbandonMigration = "abandon-migration",
     /// Add a shard node in a new zone.
     Join = "join",
     /// Drain the target and return it to service.

@@ -109,11 +109,6 @@ impl Topology {
         nodes.map(|node| node.id).collect()
     }
 
-    /// For release 0.1.0, whose nodes all have every role.
-    pub(crate) fn remove_stateless(&mut self) {
-        self.nodes.retain(|node| node.has(Role::Shard));
-    }
-
     pub(crate) fn stateless_edges(&self) -> Vec<u64> {
         let mut edges = self.ids_with(Role::Edge);
         edges.retain(|id| *id >= FIRST_STATELESS_ID);

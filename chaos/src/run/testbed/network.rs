@@ -56,8 +56,7 @@ pub(super) fn add_node(id: u64) -> Result<()> {
     ip(&format!(
         "netns add {name}\nlink add {name} type veth peer name eth0 netns {name}\nlink set {name} master lan up\n"
     ))?;
-    // An SFU of release 0.1.0 binds a probe socket to 127.0.0.1, which is not in this namespace.
-    let script = format!("{ROUTE_LOOPBACK} && echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind && ip -batch -");
+    let script = format!("{ROUTE_LOOPBACK} && ip -batch -");
     let batch = format!("link set lo up\naddress flush dev lo\naddress add {address}/24 dev eth0\nlink set eth0 up\n");
     run(command_in(id, "sh").args(["-c", &script]), &batch).map(drop)
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Plan, Recorder, dump,
-    marketplace::{Marketplace, ORDER_GUARANTEES_VERSION, SellerOrders, WebhookReceiver, read_books},
+    marketplace::{Marketplace, SellerOrders, WebhookReceiver, read_books},
     regions::HostedShow,
     role_log::RoleLog,
     testbed::Testbed,
@@ -80,7 +80,7 @@ impl Trade {
             seller: AbortOnDropHandle::new(tokio::spawn(seller.relist_until(stop.clone()))),
             role_log: RoleLog::start(plan, testbed, &auctions, recorder)?,
             clients: workload::start(plan, &auctions, &api, recorder, seed, &stop).await?,
-            marketplace: Marketplace::start(plan, edges, recorder, &testbed.cluster_version, seed, &stop).await?,
+            marketplace: Marketplace::start(plan, edges, recorder, seed, &stop).await?,
             inherited: inherited.iter().map(|auction| auction.id.clone()).collect(),
             recorder: recorder.clone(),
             auctions,
@@ -129,15 +129,7 @@ impl Trade {
 
 impl FinishedTrade {
     /// Records the webhooks, and the books of every seller.
-    pub(super) async fn record_orders(
-        &self,
-        testbed: &Testbed,
-        webhooks: &WebhookReceiver,
-        recorder: &Recorder,
-    ) -> Result<()> {
-        if *testbed.cluster_version.borrow() < ORDER_GUARANTEES_VERSION {
-            return Ok(());
-        }
+    pub(super) async fn record_orders(&self, webhooks: &WebhookReceiver, recorder: &Recorder) -> Result<()> {
         let actions: Vec<_> = self.hosts.iter().flat_map(|host| &host.actions).collect();
         webhooks.finish(&actions, recorder).await;
         let hosts = self.hosts.iter().map(|host| (&host.token, &host.auctions));

@@ -46,7 +46,7 @@ pub(super) async fn watch<T>(
     (outcome, disagreements(&samples))
 }
 
-/// Whether every auction shard can commit. Release 0.5.0 reports only a leader.
+/// Whether every auction shard can commit.
 async fn can_commit(testbed: &Testbed, id: u64) -> Result<bool> {
     let output = testbed
         .admin_command_at(id)?
@@ -56,7 +56,7 @@ async fn can_commit(testbed: &Testbed, id: u64) -> Result<bool> {
     let status: Value = serde_json::from_slice(&output.stdout)?;
     let shards = status["shards"].as_array().into_iter().flatten();
     let mut auction_shards = shards.filter(|shard| shard["id"] != 0);
-    Ok(auction_shards.all(|shard| shard["can_commit"].as_bool().unwrap_or(!shard["leader"].is_null())))
+    Ok(auction_shards.all(|shard| shard["can_commit"] == true))
 }
 
 fn disagreements(samples: &[Sample]) -> Vec<String> {
