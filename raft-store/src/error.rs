@@ -118,9 +118,6 @@ pub enum GroupOpError {
 /// Why a node that has lost its data was not readmitted. Retrying is safe.
 #[derive(Debug, thiserror::Error)]
 pub enum RejoinError {
-    /// The peer lacks the `Rejoin` RPC.
-    #[error("the peer runs release 0.1.0, which cannot readmit a node: upgrade it")]
-    Unsupported,
     /// The peer is unreachable, the meta shard has no quorum, or the cluster refuses.
     #[error("{}", .0.message())]
     Rpc(Box<tonic::Status>),

@@ -2,8 +2,6 @@
 //!
 //! Payouts need the provider and addresses expire over months, so the migration waits for neither. These tasks also
 //! cover a cluster that an earlier release has upgraded. They end when the edge is dropped.
-//!
-//! They write only what release 0.5.0 can read.
 
 use auction::AuctionId;
 use commerce::{

@@ -117,12 +117,12 @@ fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<
             t,
             node,
             shard: shard.id,
-            term: behind.term,
-            turn: behind.turn,
-            base: behind.base,
-            a: behind.auction.clone(),
-            ct: behind.stamp,
-            seq: behind.seq,
+            term: backlog.term,
+            turn: backlog.turn,
+            base: backlog.base,
+            a: backlog.auction.clone(),
+            ct: backlog.stamp,
+            seq: backlog.seq,
         })
     })
 }
@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn only_own_replicas_of_the_runs_shards_are_written() {
         let cluster = serde_json::json!({ "me": 2, "shards": [
-            { "id": 1, "leader": 2, "role": "leader", "term": 7, "applied": 90, "behind": [
+            { "id": 1, "leader": 2, "role": "leader", "term": 7, "applied": 90, "backlog": [
                 { "term": 7, "turn": 1, "base": 900, "auction": "x", "stamp": 700, "seq": 3 },
             ] },
             { "id": 2, "leader": 1, "role": "follower", "term": 3, "applied": 4 },
@@ -147,7 +147,7 @@ mod tests {
         let line = r#"{"k":"role","t":5,"node":2,"shard":1,"role":"leader","term":7,"applied":90}"#;
         assert_eq!(lines, [line]);
         let lines: Vec<String> = backlogs(&cluster, &BTreeSet::from([1, 3, 9]), 5)
-            .map(|behind| serde_json::to_string(&Record::Backlog(behind)).unwrap())
+            .map(|backlog| serde_json::to_string(&Record::Backlog(backlog)).unwrap())
             .collect();
         let line = r#"{"k":"behind","t":5,"node":2,"shard":1,"term":7,"turn":1,"base":900,"a":"x","ct":700,"seq":3}"#;
         assert_eq!(lines, [line]);

@@ -1,9 +1,6 @@
 //! Conversions between the admin API's protobuf messages and the `placement` types.
 
-use placement::{
-    Availability, ClusterMap, MapChange, ModeChange, NodeId, ObservedCluster, ObservedGroup, Plan, ShardHealth,
-    ShardId, roster::Roster, shard_health,
-};
+use placement::{Availability, ClusterMap, MapChange, ModeChange, NodeId, Plan, ShardHealth, ShardId, roster::Roster};
 use proto::cluster::v1::{self as pb, change_request::Change as Pb, mode_change::Change as PbMode};
 use raft_store::codec::{DecodeError, ProtoCodec as _};
 use rushroom_rpc::roster::{decode_member, encode_member};
@@ -28,7 +25,7 @@ pub struct ClusterOverview {
     pub blocked: BTreeMap<ShardId, String>,
     /// The meta shard's leader did not respond, so `map` may be stale.
     pub may_be_stale: bool,
-    /// Problems of the nodes. For older clients, each hold too, starting with its message.
+    /// Problems of the nodes.
     pub warnings: Vec<String>,
     /// The roles and load of all nodes, including the stateless ones.
     pub roster: Roster,
@@ -70,16 +67,7 @@ pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, Deco
     let alive = proto.alive.into_iter().map(NodeId).collect();
     let leaders = proto.leaders.iter().map(|l| (ShardId(l.shard), NodeId(l.node)));
     let leaders = leaders.collect();
-    let mut warnings = proto.warnings;
-    let health = if proto.health.is_empty() && !map.placement.is_empty() {
-        warnings.push(format!(
-            "node {}: runs an older release, which counts every replica on a live node as up; ask an upgraded node",
-            proto.node
-        ));
-        presumed_health(&map, &alive, &leaders)
-    } else {
-        decode_health(&proto.health, &leaders)
-    };
+    let health = decode_health(&proto.health, &leaders);
     Ok(ClusterOverview {
         node: NodeId(proto.node),
         roster: Roster::new(&map, proto.roster.into_iter().map(decode_member)),
@@ -90,7 +78,7 @@ pub fn decode_overview(proto: pb::OverviewReply) -> Result<ClusterOverview, Deco
         holds: proto.holds,
         blocked: proto.blocked.into_iter().map(|w| (ShardId(w.shard), w.why)).collect(),
         may_be_stale: proto.may_be_stale,
-        warnings,
+        warnings: proto.warnings,
         backup: proto.backup.unwrap_or_default(),
     })
 }
@@ -109,27 +97,6 @@ fn decode_health(shards: &[pb::ShardHealth], leaders: &BTreeMap<ShardId, NodeId>
         (shard, health)
     };
     shards.iter().map(decode).collect()
-}
-
-/// For a node of release 0.5.0, which reports only live nodes and remembered leaders.
-fn presumed_health(
-    map: &ClusterMap,
-    alive: &BTreeSet<NodeId>,
-    leaders: &BTreeMap<ShardId, NodeId>,
-) -> BTreeMap<ShardId, ShardHealth> {
-    let mut observed = ObservedCluster::presumed(map, |shard, node, replica| {
-        alive.contains(&node) && map.replica_on(shard, node) == Some(replica)
-    });
-    for (&shard, &leader) in leaders {
-        let group = ObservedGroup {
-            leader,
-            voters: vec![map.replicas_of(shard).iter().map(|(_, replica)| *replica).collect()],
-            ..ObservedGroup::default()
-        };
-        observed.groups.insert(shard, group);
-    }
-    let health = |shard: &ShardId| (*shard, shard_health(map, &observed, *shard));
-    map.placement.keys().map(health).collect()
 }
 
 /// Encodes a change. Returns `None` for one that is only made internally, such as by the reconciler, a backup or a restore.

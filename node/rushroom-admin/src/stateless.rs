@@ -287,12 +287,16 @@ mod tests {
     }
 
     #[test]
-    fn responses_with_the_keys_of_release_0_2_0_are_forwarded_whole() {
+    fn responses_with_the_keys_of_release_0_6_0_are_forwarded_whole() {
         assert_forwarded::<api::ClusterOverview>(
             r#"{"node": 1, "epoch": 2, "version": 3, "paused": false, "may_be_old": false, "warnings": [],
+            "holds": [{"kind": "paused", "message": "x", "exit": null}], "run_state": {"mode": "live", "paused": true},
+            "backup": {"enabled": false, "encrypted": false, "cluster": null, "restorable_from_ms": null,
+                "restorable_until_ms": null, "age_ms": null, "stale": false, "error": null},
             "nodes": [{"id": 1, "zone": "a", "region": "r", "weight": 1, "http": "h", "grpc": "g", "standing": "lost",
-                "alive": true, "replicas": 1, "leads": 1, "moves": 0, "keeps_map": true}],
-            "shards": [{"id": 1, "leader": null, "replicas": [1], "replica_ids": [4], "goal": null}],
+                "alive": true, "replicas": 1, "leads": 1, "moves": 0, "has_meta_replica": true, "keeps_map": true}],
+            "shards": [{"id": 1, "leader": null, "replicas": [1], "replica_ids": [4], "goal": null,
+                "can_commit": false, "availability": "no_quorum", "offline": [1]}],
             "moves": [{"shard": 1, "id": 1, "from": null, "from_replica": null, "to": 2, "to_replica": 5,
                 "step": "joint", "back": false, "reason": "x", "forced": null, "began_ms": 7, "waits": null}],
             "history": [{"shard": 1, "id": 0, "from": 3, "from_replica": 3, "to": null, "to_replica": null,
@@ -301,23 +305,24 @@ mod tests {
                 "draining": false, "sockets": {"used": 1, "capacity": 9}, "viewers": null, "publishers": null}],
             "sealed": [{"shard": 2, "node": 1, "from": "a backup", "why": "x", "since_ms": 8}],
             "waits": [{"shard": 1, "why": "x"}],
-            "overrides": [{"shard": 1, "wish": "prefer-leader", "node": 1, "owner": "o", "until_ms": 9}],
+            "overrides": [{"shard": 1, "constraint": "prefer-leader", "wish": "prefer-leader", "node": 1,
+                "owner": "o", "until_ms": 9}],
             "audit": [{"at_ms": 1, "who": "o", "what": "x", "why": null, "version": 3}]}"#,
         );
         assert_forwarded::<api::ClusterStatus>(
             r#"{"me": 1, "demo": false, "epoch": 2, "roster": [],
             "nodes": [{"id": 1, "zone": "a", "region": "r", "http": "h", "alive": true, "weight": 1}],
             "shards": [{"id": 1, "leader": null, "term": null, "replicas": [1], "auctions_live": 0, "now": null,
-                "held_total_ms": null, "role": null, "applied": null, "backlog": [],
+                "held_total_ms": null, "role": null, "applied": null, "offline": [], "backlog": [],
                 "behind": [{"term": 2, "turn": 0, "base": 9, "auction": "tea", "stamp": 8, "seq": 1}]}],
             "streams": [{"auction": "tea", "node": 1, "viewers": 2, "origin": true}],
             "clocks": [{"node": 1, "wall_ms": 5, "wall_error_ms": 1, "wall_off_ms": -2, "voices": 3,
                 "rates_ppm": {"2": -4}, "unfit": {"disk_full": "x"}, "shunned": [2]}]}"#,
         );
         assert_forwarded::<Option<api::PlacementExplanation>>(
-            r#"{"shard": 1, "overrides": [], "void": ["x"], "goal": [1],
-            "candidates": [{"node": 1, "zone": "a", "standing": "active", "weight": 1, "score": 0.5, "rank": 1,
-                "held": 2, "bound": 3, "has": true, "wanted": true}]}"#,
+            r#"{"shard": 1, "overrides": [], "notes": ["x"], "void": ["x"], "goal": [1],
+            "candidates": [{"node": 1, "zone": "a", "region": "r", "standing": "active", "weight": 1, "score": 0.5,
+                "rank": 1, "held": 2, "bound": 3, "has": true, "wanted": true}]}"#,
         );
         assert_forwarded::<api::ChangePlan>(
             r#"{"version": 3, "stored": true, "warnings": [], "leaders": [{"shard": 1, "from": 1, "to": null}],

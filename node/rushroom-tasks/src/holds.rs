@@ -9,10 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
-/// The start of the message of [`HoldKind::Upgrading`].
-pub const UPGRADING_CODE: &str = "[upgrading]";
-/// The start of the message of [`HoldKind::VoterWait`], here and in release 0.5.0.
-pub const VOTER_WAIT_PREFIX: &str = "restarted replicas are waiting for";
 /// A shorter wait for voters is part of every start.
 const VOTER_WAIT_MIN: Duration = Duration::from_secs(2);
 
@@ -161,8 +157,8 @@ fn voter_wait(waits: &[VoterWait]) -> Option<Hold> {
     let missing = shards_by_node.iter();
     let missing = missing.map(|(node, shards)| format!("node {node} (shards {})", join(shards, ", ")));
     let message = format!(
-        "{VOTER_WAIT_PREFIX} {} to confirm that they have lost no writes. Start the missing nodes if you \
-         can: giving them up loses writes if the disk of node {} was rolled back",
+        "restarted replicas are waiting for {} to confirm that they have lost no writes. Start the missing nodes \
+         if you can: giving them up loses writes if the disk of node {} was rolled back",
         join(missing, " and "),
         join(waiting, " or ")
     );
@@ -175,9 +171,8 @@ fn upgrading(context: &HoldContext<'_>) -> Hold {
     let detail = obstacle.map_or("`rushroom admin status` shows the progress", |obstacle| {
         &obstacle.description
     });
-    let message = format!(
-        "{UPGRADING_CODE} this cluster takes no users until it has migrated the data of an older release: {detail}"
-    );
+    let message =
+        format!("[upgrading] this cluster takes no users until it has migrated the data of an older release: {detail}");
     let silent = obstacle.map_or(&[][..], |obstacle| &obstacle.silent_nodes);
     let Some(first) = silent.first() else {
         return Hold {

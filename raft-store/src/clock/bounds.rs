@@ -27,7 +27,7 @@ use super::ClockOptions;
 pub const SPARSE_BEYOND_MS: u64 = 3_600_000;
 
 /// What sparse ticks add to both the tick interval and the lead. On a LAN, the lead and an edge's extrapolation then
-/// still fit into the one second by which a command's `first_sent` may be late, as edges of older releases assume.
+/// still fit into the one second by which a command's `first_sent` may be late.
 pub const SPARSE_EXTRA_MS: u64 = 600;
 
 /// G4: how long after its deadline a close is committed, without packet loss. A backlog may wait one round trip for

@@ -105,7 +105,7 @@ impl BackupFile {
         self.encoding == Encoding::Zstd
     }
 
-    /// The same backup as releases before 0.4.0 read it. It takes one pass over the file, and no disk space.
+    /// The same backup without compression. It takes one pass over the file, and no disk space.
     ///
     /// # Errors
     /// If the file cannot be read.

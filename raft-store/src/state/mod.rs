@@ -285,7 +285,7 @@ impl ReplicatedState {
     pub fn digest(&self) -> [u8; 32] {
         let mut digest = self.shard.digest();
         if let Some(map) = &self.map {
-            // A replica on release 0.5.0 drops this field.
+            // Release 0.6.0 omits this field, and its replicas compare digests with ours.
             let mut map = ClusterMap::clone(map);
             map.run_state.is_migrating = false;
             let bytes = map.to_bytes();

@@ -37,7 +37,7 @@ pub(crate) struct NodeProcess {
 }
 
 impl NodeProcess {
-    /// The sender of a stream. Releases before 0.5.0 do not name it.
+    /// The sender of a stream.
     pub(crate) fn from_headers(headers: &MetadataMap) -> Option<NodeProcess> {
         let mut parts = headers.get(HEADER)?.to_str().ok()?.split_whitespace();
         Some(NodeProcess {

@@ -123,10 +123,7 @@ impl Commerce {
             .operations
             .get(operation.name.as_str())
             .ok_or_else(|| unreadable(&operation.name))?;
-        match handler(&self.cx, operation.input.get()).await {
-            Err(error) if !operation.accepts_causes => Err(error.unexplained()),
-            result => result,
-        }
+        handler(&self.cx, operation.input.get()).await
     }
 }
 

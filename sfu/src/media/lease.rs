@@ -29,6 +29,11 @@ impl Inner {
             .trunk
             .parse()
             .map_err(|_| MediaError::BadSdp("malformed trunk address"))?;
+        if !request.reports_arrivals {
+            return Err(MediaError::Unsupported(
+                "a relay of a release before 0.6.0; upgrade that node",
+            ));
+        }
         if request.depth > DEPTH_MAX || request.node == self.options.node {
             return Err(MediaError::Unsupported("relay loop"));
         }
@@ -42,7 +47,6 @@ impl Inner {
             .relay
             .issue_key(request.node, request.instance, request.known_key, remote);
         let (key, secret) = issued.ok_or_else(|| unavailable("cannot create a trunk key"))?;
-        self.relay.set_reports_arrivals(request.node, request.reports_arrivals);
         let (hub, (fresh, _)) = self.hub(&request.auction, |hub| {
             hub.demand(|demand| {
                 let granted = demand.lease(request.node, until, request.depth);
@@ -126,6 +130,7 @@ mod tests {
             lease_ms: 10_000,
             wait_ms: 5_000,
             known_key,
+            reports_arrivals: true,
             ..SubscribeRequest::default()
         };
         let reply = media.subscribe(request(2)).now_or_never();
@@ -133,6 +138,25 @@ mod tests {
         assert!(key.is_some(), "the parent already encrypts with this key");
         let renewal = media.subscribe(request(key.unwrap())).now_or_never();
         assert!(renewal.is_none(), "a renewal waits");
+        media.shutdown().await;
+    }
+
+    #[tokio::test]
+    async fn a_relay_of_release_0_5_0_gets_no_lease() {
+        let (peers, events) = (watch::channel(Vec::new()).1, mpsc::channel(8).0);
+        let control = Arc::new(TonicControl::plain());
+        let media = Media::start(Options::default(), peers, events, control).await.unwrap();
+        let child = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+        let request = SubscribeRequest {
+            auction: "lamp".into(),
+            node: 2,
+            trunk: child.local_addr().unwrap().to_string(),
+            lease_ms: 10_000,
+            ..SubscribeRequest::default()
+        };
+        let refusal = media.subscribe(request).await.unwrap_err();
+        assert!(refusal.to_string().contains("before 0.6.0"), "{refusal}");
+        assert!(media.inner.hubs.lock().is_empty());
         media.shutdown().await;
     }
 
@@ -149,6 +173,7 @@ mod tests {
                 trunk: child.local_addr().unwrap().to_string(),
                 lease_ms: 10_000,
                 max_height,
+                reports_arrivals: true,
                 ..SubscribeRequest::default()
             };
             media.subscribe(request).await.unwrap();

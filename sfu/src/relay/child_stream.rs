@@ -30,7 +30,6 @@ pub(super) struct ChildStream {
     pub(super) node: u64,
     pub(super) hub: Weak<StreamHub>,
     pub(super) live: Weak<LiveStream>,
-    pub(super) reports_arrivals: bool,
     pub(super) pacer: TrunkPacer<Payload>,
     /// Present until the child receives live packets.
     pub(super) catch_up: Option<Vec<Cursor>>,
@@ -40,13 +39,12 @@ pub(super) struct ChildStream {
 }
 
 impl ChildStream {
-    pub(super) fn new(node: u64, hub: &Arc<StreamHub>, live: &Arc<LiveStream>, reports_arrivals: bool) -> ChildStream {
+    pub(super) fn new(node: u64, hub: &Arc<StreamHub>, live: &Arc<LiveStream>) -> ChildStream {
         ChildStream {
             node,
             hub: Arc::downgrade(hub),
             live: Arc::downgrade(live),
-            reports_arrivals,
-            pacer: TrunkPacer::new(reports_arrivals),
+            pacer: TrunkPacer::default(),
             catch_up: None,
             stream: live.number,
             epoch: live.epoch,
@@ -67,14 +65,14 @@ impl ChildStream {
         });
     }
 
-    /// Chooses the layers that fit the trunk. Returns the frame that tells the child, if it understands one.
+    /// Chooses the layers that fit the trunk. Returns the frame that tells the child.
     pub(super) fn allocate(
         &mut self,
         hub: &StreamHub,
         live: &LiveStream,
         others_can_yield: bool,
         now_ms: u64,
-    ) -> Option<Frame<'static>> {
+    ) -> Frame<'static> {
         let mut layers = live.layers(now_ms);
         if layers.is_empty() {
             layers.extend(live.video().map(|track| track.layer_status(now_ms)));
@@ -84,10 +82,10 @@ impl ChildStream {
         if (withheld != TrackSet::NONE) != self.limited.is_some() {
             self.limited = self.limited.is_none().then(|| LimitedStream::new(self.node));
         }
-        self.reports_arrivals.then(|| Frame::Withheld {
+        Frame::Withheld {
             stream: self.stream,
             tracks: withheld.union(live.withheld()),
-        })
+        }
     }
 
     /// Sends what the budget allows.

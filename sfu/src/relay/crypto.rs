@@ -38,8 +38,6 @@ pub(crate) struct SilenceLimit {
 pub(crate) struct Association {
     pub(crate) node: u64,
     pub(crate) remote: SocketAddr,
-    /// Whether the child reports when numbered frames arrive.
-    pub(crate) reports_arrivals: bool,
     cipher: TrunkCipher,
     /// Smoothed round-trip time. 0 until measured.
     rtt_ms: u64,
@@ -68,7 +66,6 @@ impl Association {
         Association {
             node,
             remote,
-            reports_arrivals: false,
             cipher,
             rtt_ms: 0,
             assumed_rtt_ms: 0,

@@ -127,7 +127,7 @@ impl IncomingStream {
     fn set_parent(&mut self, node: Option<u64>) {
         if std::mem::replace(&mut self.parent, node) != node {
             self.arrivals = ArrivalLog::default();
-            // A parent of release 0.5.0 would never release them.
+            // The limit was that of the previous trunk.
             self.set_withheld(TrackSet::NONE);
         }
         if let Some(hub) = self.hub.upgrade() {

@@ -99,13 +99,12 @@ impl RelaySocket {
         if !hub.demand.lock().request(node, request_id) {
             return;
         }
-        let reports_arrivals = self.reports_arrivals(node);
         let mut children = self.sender.children.lock();
         let streams = children.entry(node).or_default();
         let known = streams.remove(&stream);
         let mut child = known
-            .filter(|child| child.reports_arrivals == reports_arrivals && child.live.as_ptr() == Arc::as_ptr(&live))
-            .unwrap_or_else(|| ChildStream::new(node, &hub, &live, reports_arrivals));
+            .filter(|child| child.live.as_ptr() == Arc::as_ptr(&live))
+            .unwrap_or_else(|| ChildStream::new(node, &hub, &live));
         let cursor = |track: &Arc<Track>| {
             let known = next.iter().find(|(number, _)| *number == track.number);
             let next = known.and_then(|(_, next)| resume(track, *next));
@@ -162,9 +161,8 @@ impl RelaySocket {
             }
             self.catch_up(child, &hub, &live);
             let others_can_yield = with_upper_layers > usize::from(child.pacer.has_upper_layer());
-            if child.pacer.is_allocation_due()
-                && let Some(frame) = child.allocate(&hub, &live, others_can_yield, self.clock.ms())
-            {
+            if child.pacer.is_allocation_due() {
+                let frame = child.allocate(&hub, &live, others_can_yield, self.clock.ms());
                 self.send(child.node, Role::Parent, &frame);
             }
         }

@@ -129,19 +129,6 @@ impl RelaySocket {
         child.is_some_and(|child| child.is_fec_enabled(self.clock.ms()))
     }
 
-    /// Records whether a child takes part in congestion control, which one of release 0.5.0 does not.
-    pub(crate) fn set_reports_arrivals(&self, node: u64, reports_arrivals: bool) {
-        if let Some(child) = self.associations.lock().of(node, Role::Parent) {
-            child.reports_arrivals = reports_arrivals;
-        }
-    }
-
-    pub(super) fn reports_arrivals(&self, node: u64) -> bool {
-        let associations = self.associations.lock();
-        let child = associations.get(node, Role::Parent);
-        child.is_some_and(|child| child.reports_arrivals)
-    }
-
     /// Handles an FEC repair packet, which recovers its group's missing packet if exactly one is missing.
     fn on_fec(&self, node: u64, (stream, number): (u64, u8), (first, count): (u32, u8), (length, sum): (u16, &[u8])) {
         let Some(track) = self.receiver.lock().track_from(node, stream, number) else {

@@ -331,7 +331,8 @@ impl NodeAdmin {
             offline: health
                 .shards
                 .get(&shard)
-                .map(|health| responses::node_ids(&health.offline)),
+                .map(|health| responses::node_ids(&health.offline))
+                .unwrap_or_default(),
             term: any.map(|r| r.term),
             replicas,
             home_region: map.home_region(shard).map(str::to_owned),
@@ -521,9 +522,6 @@ impl rushroom_rpc::grpc::AdminBackend for NodeAdmin {
     fn settings(&self) -> Option<SettingsReport> {
         let mut report = self.settings.report();
         report.warnings.extend(overview::host_warnings(&self.host));
-        // A node of release 0.5.0 learns of the wait only from this.
-        let voter_wait = rushroom_tasks::holds::local_voter_wait(&self.host);
-        report.warnings.extend(voter_wait.as_ref().map(ToString::to_string));
         Some(SettingsReport {
             backup_error: self.backup.health().error,
             backup_history: self.host.joined_backup_history().unwrap_or(0),

@@ -6,7 +6,7 @@ use placement::{ClusterMap, NodeId, ShardId, roster::Roster};
 use proto::cluster::v1 as pb;
 use raft_store::{ClusterHealth, HealthProblem, Host};
 use router::ports::ShardClocks as _;
-use rushroom_tasks::holds::{Hold, HoldContext, HoldKind, VOTER_WAIT_PREFIX, holds};
+use rushroom_tasks::holds::{Hold, HoldContext, holds};
 
 impl NodeAdmin {
     /// This node's view of the cluster. Unless `local_only` is set, it polls the other nodes, and fetches the latest map
@@ -34,13 +34,10 @@ impl NodeAdmin {
             false => tokio::join!(self.host.cluster_health(&map), self.stateless_warnings()),
         };
         let holds = self.holds(&map, &health);
-        let mut warnings: Vec<String> = holds.iter().map(Hold::to_string).collect();
-        let own_warnings = host_warnings(&self.host).into_iter();
-        warnings.extend(own_warnings.map(|text| format!("node {}: {text}", self.shards.me.0)));
+        let of_this_node = |text| format!("node {}: {text}", self.shards.me.0);
+        let mut warnings: Vec<String> = host_warnings(&self.host).into_iter().map(of_this_node).collect();
         warnings.extend(self.given_up_warnings(&map, &health));
-        let lists_voter_wait = holds.iter().any(|hold| hold.kind == HoldKind::VoterWait);
-        let reported = self.settings.cluster_warnings(&map).into_iter();
-        warnings.extend(reported.filter(|text| !(lists_voter_wait && text.contains(VOTER_WAIT_PREFIX))));
+        warnings.extend(self.settings.cluster_warnings(&map));
         warnings.extend(stateless_warnings);
         warnings.extend(placement::region_warnings(&map, placement::PlacementRules::default()));
         let leader_of = |shard: &ShardId| Some((*shard, health.leader(*shard)?));

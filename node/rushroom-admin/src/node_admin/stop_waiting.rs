@@ -118,12 +118,7 @@ impl NodeAdmin {
         }
         let mut client = AdminClient::new(self.peers.get(node).ok()?.channel());
         let response = tokio::time::timeout(CALL_TIMEOUT, client.local_stop_waiting(request.clone())).await;
-        match response.ok()? {
-            Ok(reply) => Some(reply.into_inner()),
-            // While a cluster waits for its migration, a node may still run a release whose replicas never wait.
-            Err(status) if status.code() == tonic::Code::Unimplemented => Some(pb::StopWaitingReply::default()),
-            Err(_) => None,
-        }
+        Some(response.ok()?.ok()?.into_inner())
     }
 
     /// Executes the request on this node.

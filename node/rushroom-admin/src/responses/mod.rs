@@ -47,7 +47,7 @@ pub fn explanation(explanation: &PlacementExplanation) -> api::PlacementExplanat
     let candidates = explanation.candidates.iter().map(|one| api::PlacementCandidate {
         node: one.node.0,
         zone: one.zone.clone(),
-        region: Some(one.region.clone()),
+        region: one.region.clone(),
         state: overview::node_state(one.state),
         weight: one.weight,
         score: one.score,
@@ -61,7 +61,7 @@ pub fn explanation(explanation: &PlacementExplanation) -> api::PlacementExplanat
         shard: explanation.shard.0,
         candidates: candidates.collect(),
         overrides: explanation.overrides.iter().map(overview::placement_override).collect(),
-        notes: Some(explanation.notes.clone()),
+        notes: explanation.notes.clone(),
         void: explanation.notes.clone(),
         home_region: explanation.home_region.clone(),
         target: explanation.target.as_deref().map(node_ids),

@@ -3,7 +3,9 @@
 use super::node_ids;
 use crate::convert::ClusterOverview;
 use placement::roster::{Load, Member, Roster};
-use placement::{ClusterMap, Constraint, LeaderRegions, NodeState, ReplicaMove, ShardHealth, ShardId, Survival};
+use placement::{
+    Availability, ClusterMap, Constraint, LeaderRegions, NodeState, ReplicaMove, ShardHealth, ShardId, Survival,
+};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api as api;
 use rushroom_storage::backup::ClusterId;
@@ -41,16 +43,16 @@ pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
         paused: rebalance.paused,
         may_be_stale: overview.may_be_stale,
         warnings: overview.warnings.clone(),
-        holds: Some(overview.holds.iter().map(hold).collect()),
+        holds: overview.holds.iter().map(hold).collect(),
         nodes: map.nodes.values().map(|node| map_node(overview, node)).collect(),
         shards: shards.collect(),
         moves: moves.collect(),
         roster: roster(&overview.roster),
-        backup: Some(backup_health(&overview.backup)),
-        run_state: Some(api::RunState {
+        backup: backup_health(&overview.backup),
+        run_state: api::RunState {
             mode: map.run_state.mode.as_str().to_owned(),
             paused: map.run_state.is_paused,
-        }),
+        },
         fenced: fenced.collect(),
         region_policy: region_policy(map),
         blocked: blocked.collect(),
@@ -63,12 +65,13 @@ pub fn overview(overview: &ClusterOverview) -> api::ClusterOverview {
 fn shard_placement(overview: &ClusterOverview, shard: ShardId) -> api::ShardPlacement {
     let map = &overview.map;
     let health = overview.health.get(&shard);
+    let availability = health.map_or(Availability::NoLeader, |health| health.availability);
     api::ShardPlacement {
         id: shard.0,
         leader: health.and_then(|health| health.leader).map(|node| node.0),
-        can_commit: health.map(ShardHealth::can_commit),
-        availability: health.map(|health| health.availability.as_str().to_owned()),
-        offline: health.map(|health| node_ids(&health.offline)),
+        can_commit: health.is_some_and(ShardHealth::can_commit),
+        availability: availability.as_str().to_owned(),
+        offline: health.map(|health| node_ids(&health.offline)).unwrap_or_default(),
         home_region: map.home_region(shard).map(str::to_owned),
         replicas: map.replicas_of(shard).iter().map(|(node, _)| node.0).collect(),
         replica_ids: map.replicas_of(shard).iter().map(|(_, replica)| replica.0).collect(),
@@ -104,7 +107,7 @@ fn map_node(overview: &ClusterOverview, node: &placement::Node) -> api::MapNode 
         replicas: replicas.count() as u64,
         leads: leads.count() as u64,
         moves: map.rebalance.moves_of(node.id) as u64,
-        has_meta_replica: Some(has_meta_replica),
+        has_meta_replica,
         keeps_map: has_meta_replica,
         round_trips: overview.roster.get(node.id).map(round_trips).unwrap_or_default(),
     }
@@ -153,7 +156,7 @@ pub(super) fn placement_override(one: &placement::Override) -> api::PlacementOve
     };
     api::PlacementOverride {
         shard: one.shard.0,
-        constraint: Some(constraint),
+        constraint,
         wish: constraint,
         node: one.constraint.node().0,
         owner: one.owner.clone(),

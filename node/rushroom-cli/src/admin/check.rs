@@ -115,7 +115,7 @@ impl CheckRun<'_> {
                 Err(status) => status,
             };
             if !matches!(status.code(), tonic::Code::Unavailable | tonic::Code::Cancelled) {
-                return Err(self.client.consistency_error(&status).into());
+                return Err(self.client.service_error(&status).into());
             }
             if last_reason != status.message() {
                 status.message().clone_into(&mut last_reason);

@@ -149,9 +149,6 @@ impl NodeClient {
             relay: None,
         };
         let status = client.request_status(pb::StatusRequest { settings_only: true }).await?;
-        if !status.serves_tunnel {
-            return Ok(client);
-        }
         let relay = Relay {
             address: node.to_owned(),
             channel: client.channel.clone(),
@@ -217,36 +214,18 @@ impl NodeClient {
         ApiTokensClient::new(self.channel.clone())
     }
 
-    /// Converts the failure of a call through [`NodeClient::tokens`].
-    pub(crate) fn token_error(&self, status: &tonic::Status) -> RequestError {
-        match status.code() {
-            tonic::Code::FailedPrecondition => RequestError::refused(status),
-            tonic::Code::Unimplemented => self.too_old("API tokens"),
-            _ => self.error_from_status(status),
-        }
-    }
-
     pub(crate) fn consistency(&self) -> ConsistencyClient<Channel> {
         ConsistencyClient::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES)
-    }
-
-    /// Converts the failure of a call through [`NodeClient::consistency`].
-    pub(crate) fn consistency_error(&self, status: &tonic::Status) -> RequestError {
-        match status.code() {
-            tonic::Code::Unimplemented => self.too_old("`admin check`"),
-            tonic::Code::FailedPrecondition => RequestError::refused(status),
-            _ => self.error_from_status(status),
-        }
     }
 
     pub(crate) fn webhooks(&self) -> WebhooksClient<Channel> {
         WebhooksClient::new(self.channel.clone())
     }
 
-    /// Converts the failure of a call through [`NodeClient::webhooks`].
-    pub(crate) fn webhooks_error(&self, status: &tonic::Status) -> RequestError {
+    /// Converts the failure of a call through [`NodeClient::tokens`], [`NodeClient::consistency`] or
+    /// [`NodeClient::webhooks`].
+    pub(crate) fn service_error(&self, status: &tonic::Status) -> RequestError {
         match status.code() {
-            tonic::Code::Unimplemented => self.too_old("`admin webhooks`"),
             tonic::Code::FailedPrecondition => RequestError::refused(status),
             _ => self.error_from_status(status),
         }
@@ -258,19 +237,11 @@ impl NodeClient {
 
     /// Converts the failure of a call through [`NodeClient::payments`].
     pub(crate) fn payments_error(&self, status: &tonic::Status) -> RequestError {
-        match status.code() {
-            tonic::Code::Unimplemented => self.too_old("card payments"),
-            // Only the service's own errors have a code. The transport's mean that the node is unreachable.
-            _ => match rejection::decode_text(status.message()) {
-                Some(rejection) => RequestError::Rejected(rejection),
-                None => self.error_from_status(status),
-            },
+        // Only the service's own errors have a code. The transport's mean that the node is unreachable.
+        match rejection::decode_text(status.message()) {
+            Some(rejection) => RequestError::Rejected(rejection),
+            None => self.error_from_status(status),
         }
-    }
-
-    fn too_old(&self, feature: &str) -> RequestError {
-        let why = format!("{} runs a release without {feature}", self.node);
-        RequestError::Rejected(RejectionCode::NodeTooOld.because(why))
     }
 
     fn unreachable(&self, why: impl ToString) -> RequestError {
@@ -292,7 +263,17 @@ impl NodeClient {
     pub(crate) async fn overview(&self) -> Result<ClusterOverview, RequestError> {
         let reply = self.admin().overview(pb::OverviewRequest { local_only: false }).await;
         let reply = reply.map_err(|status| self.error_from_status(&status))?;
-        decode_overview(reply.into_inner()).map_err(|bad| self.unreachable(bad))
+        let overview = decode_overview(reply.into_inner()).map_err(|bad| self.unreachable(bad))?;
+        // Without the shards' health, no command can tell whether it is safe.
+        if overview.health.is_empty() && !overview.map.placement.is_empty() {
+            let why = format!(
+                "{} runs a release before 0.6.0. Use that release's `rushroom admin`, and see \
+                 docs/operations/upgrades.md",
+                self.node
+            );
+            return Err(RequestError::Rejected(RejectionCode::NodeTooOld.because(why)));
+        }
+        Ok(overview)
     }
 
     pub(crate) async fn change(&self, request: pb::ChangeRequest) -> Result<pb::ChangeReply, RequestError> {
@@ -310,12 +291,7 @@ impl NodeClient {
         request: pb::StopWaitingRequest,
     ) -> Result<pb::StopWaitingReply, RequestError> {
         let reply = self.admin().stop_waiting(request).await;
-        reply
-            .map(tonic::Response::into_inner)
-            .map_err(|status| match status.code() {
-                tonic::Code::Unimplemented => self.too_old("`admin node stop-waiting`"),
-                _ => self.error_from_status(&status),
-            })
+        Ok(reply.map_err(|status| self.error_from_status(&status))?.into_inner())
     }
 
     /// Fetches the cluster version and each node's build.

@@ -132,11 +132,12 @@ async fn require_map(client: &NodeClient) -> Result<()> {
     let deadline = Instant::now() + MAP_TIMEOUT;
     while client.status().await?.map_epoch == 0 {
         if Instant::now() >= deadline {
-            let warnings = client.overview().await.map(|overview| overview.warnings);
-            let causes: String = warnings.iter().flatten().flat_map(|text| ["\n", text]).collect();
+            let notices = client.overview().await.map(|overview| tables::notices(&overview));
+            let causes = format!("\n{}", notices.unwrap_or_default());
             anyhow::bail!(RejectionCode::NoMap.because(format!(
                 "{node} has no cluster map yet; check that it can reach the other nodes and that they are running, \
-                 or use another --node{causes}"
+                 or use another --node{}",
+                causes.trim_end()
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -146,15 +147,13 @@ async fn require_map(client: &NodeClient) -> Result<()> {
 
 /// Refuses a command that would meet the closed shards of a cluster that has yet to upgrade itself.
 async fn check_cluster_version(client: &NodeClient, command: &AdminCommand) -> Result<()> {
-    let starts_nodes = match command {
-        AdminCommand::RollingRestart(_) => true,
-        AdminCommand::Backup(_) => false,
-        AdminCommand::UnsafeRecover(request) if ShardId(request.shard) != ShardId::META => false,
+    match command {
+        AdminCommand::RollingRestart(_) | AdminCommand::Backup(_) => {}
+        AdminCommand::UnsafeRecover(request) if ShardId(request.shard) != ShardId::META => {}
         _ => return Ok(()),
-    };
-    // The nodes of an older release set no flag, and can be backed up.
+    }
     let map = client.overview().await?.map;
-    if map.epoch > 0 && raft_store::migration::is_waiting(&map) && (starts_nodes || map.run_state.is_migrating) {
+    if map.epoch > 0 && raft_store::migration::is_waiting(&map) {
         anyhow::bail!(rejection::from_placement(&placement::ChangeRejection::VersionTooLow {
             current: map.cluster_version(),
             required: raft_store::state::cluster_version::MIN_CLUSTER_VERSION,

@@ -36,7 +36,7 @@ pub(super) async fn run(client: &NodeClient, ids: &[u64], force: Option<&str>, a
     };
     let outlook = match result.done {
         true if is_stored => format!("Later restarts will not wait for {named}, unless it has returned.\n"),
-        true => format!("A later restart may wait for {named} again: some nodes are down or run release 0.5.0.\n"),
+        true => format!("A later restart may wait for {named} again, because some nodes are down.\n"),
         false => String::new(),
     };
     if result.replicas.is_empty() {

@@ -2,7 +2,7 @@
 
 use super::output::table;
 use super::regions;
-use super::timestamps::ago;
+use super::timestamps::{ago, format_time};
 use placement::roster::{Load, Member, Roles};
 use placement::{
     ClusterMap, NodeId, PlacementExplanation, ShardHealth, ShardId, describe_problems, plan::remaining_moves,
@@ -10,7 +10,6 @@ use placement::{
 use proto::cluster::v1 as pb;
 use rushroom_admin::convert::ClusterOverview;
 use std::fmt::Write as _;
-use std::time::{Duration, UNIX_EPOCH};
 
 fn node_list(nodes: impl IntoIterator<Item = NodeId>) -> String {
     nodes
@@ -104,15 +103,14 @@ pub(crate) fn status(o: &ClusterOverview) -> String {
     out
 }
 
-/// The holds with their exits, and the other warnings.
-fn notices(o: &ClusterOverview) -> String {
+/// The holds with their exits, and the warnings.
+pub(super) fn notices(o: &ClusterOverview) -> String {
     let mut out = String::new();
     for hold in &o.holds {
         let exit = hold.exit.as_deref().unwrap_or("none needed");
         let _ = writeln!(out, "hold ({}): {}\n  exit: {exit}", hold.kind, hold.message);
     }
-    let is_hold = |warning: &String| o.holds.iter().any(|hold| warning.starts_with(&hold.message));
-    for warning in o.warnings.iter().filter(|warning| !is_hold(warning)) {
+    for warning in &o.warnings {
         let _ = writeln!(out, "warning: {warning}");
     }
     if !out.is_empty() {
@@ -133,15 +131,10 @@ fn backup(health: &pb::BackupHealth) -> String {
         (None, false) => "on",
     };
     let encryption = if health.encrypted { "encrypted" } else { "not encrypted" };
-    let time = |ms| UNIX_EPOCH + Duration::from_millis(ms);
     let age = ago(0, health.age_ms.unwrap_or_default());
     let window = match health.restorable_from_ms.zip(health.restorable_until_ms) {
         // With milliseconds, so that either end is a valid `restore --at`.
-        Some((from, until)) => format!(
-            "{} to {} ({age})",
-            humantime::format_rfc3339_millis(time(from)),
-            humantime::format_rfc3339_millis(time(until))
-        ),
+        Some((from, until)) => format!("{} to {} ({age})", format_time(from), format_time(until)),
         None => format!("none known to this node (last progress {age})"),
     };
     let mut out = format!("continuous backup: {state}, {encryption}\nrestore window: {window}\n");
@@ -493,7 +486,7 @@ mod tests {
             message: "jobs are paused".into(),
             exit: Some("rushroom admin cluster resume".into()),
         });
-        o.warnings = vec!["jobs are paused. To end this, resume".into(), "node 2: other".into()];
+        o.warnings = vec!["node 2: other".into()];
         for lines in [
             "0 of 1 can commit, 0 have all replicas up\nshard 1: cannot commit: no quorum, because no replica is up on \
              node 1 and node 3\n",

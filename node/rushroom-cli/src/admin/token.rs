@@ -2,7 +2,7 @@
 
 use super::client::NodeClient;
 use super::output::table;
-use super::timestamps::ago;
+use super::timestamps::{ago, format_time_to_second, parse_duration};
 use crate::{print_stderr, print_stdout};
 use anyhow::Result;
 use clap::Subcommand;
@@ -12,7 +12,7 @@ use router::ports::admin_api::{ApiTokenInfo, ApiTokenList, CreatedApiToken};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::json;
 use std::process::ExitCode;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum TokenCommand {
@@ -24,7 +24,7 @@ pub(crate) enum TokenCommand {
         #[arg(long, required = true, value_delimiter = ',', value_parser = scope_parser())]
         scope: Vec<String>,
         /// The token's lifetime, such as `12h` or `90d`. By default it does not expire.
-        #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
         expires_in: Option<Duration>,
     },
     /// List the tokens, without their secrets.
@@ -41,7 +41,7 @@ fn scope_parser() -> PossibleValuesParser {
 }
 
 pub(super) async fn run(client: &NodeClient, command: &TokenCommand, who: &str, as_json: bool) -> Result<ExitCode> {
-    let failed = |status: tonic::Status| client.token_error(&status);
+    let failed = |status: tonic::Status| client.service_error(&status);
     let (value, text) = match command {
         TokenCommand::Create {
             name,
@@ -101,7 +101,7 @@ fn to_table(tokens: &[pb::ApiToken], now_ms: u64) -> String {
         let expires = match token.expires_ms {
             None => "never".to_owned(),
             Some(ms) if ms <= now_ms => format!("expired {}", ago(ms, now_ms)),
-            Some(ms) => humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)).to_string(),
+            Some(ms) => format_time_to_second(ms),
         };
         let (scopes, created) = (token.scopes.join(","), ago(token.created_ms, now_ms));
         vec![token.name.clone(), scopes, created, token.created_by.clone(), expires]

@@ -2,7 +2,7 @@
 
 use super::client::NodeClient;
 use super::output::table;
-use super::timestamps::ago;
+use super::timestamps::{ago, format_time_to_second};
 use crate::print_stdout;
 use anyhow::{Result, ensure};
 use clap::Subcommand;
@@ -11,7 +11,6 @@ use router::ports::admin_api::{FailedWebhook, FailedWebhookPage, WebhookReplayPa
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::json;
 use std::process::ExitCode;
-use std::time::{Duration, UNIX_EPOCH};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum WebhooksCommand {
@@ -66,7 +65,7 @@ async fn list_all(client: &NodeClient) -> Result<FailedWebhookPage> {
             cursor: all.next.take(),
         };
         let reply = client.webhooks().list_failed(request).await;
-        let page = reply.map_err(|status| client.webhooks_error(&status))?.into_inner();
+        let page = reply.map_err(|status| client.service_error(&status))?.into_inner();
         all.items.extend(page.items.into_iter().map(decode));
         (all.endpoints, all.next) = (page.endpoints, page.next);
         if all.next.is_none() {
@@ -80,7 +79,7 @@ async fn replay_all(client: &NodeClient, mut request: pb::ReplayWebhooksRequest)
     let mut total = WebhookReplayPage::default();
     loop {
         let reply = client.webhooks().replay(request.clone()).await;
-        let page = reply.map_err(|status| client.webhooks_error(&status))?.into_inner();
+        let page = reply.map_err(|status| client.service_error(&status))?.into_inner();
         total.queued += page.queued;
         total.skipped += page.skipped;
         request.cursor = page.next;
@@ -105,7 +104,7 @@ fn decode(item: pb::FailedWebhook) -> FailedWebhook {
 fn to_table(failed: &FailedWebhookPage, now_ms: u64) -> String {
     let row = |item: FailedWebhook| {
         let retry = match item.retry_ms {
-            Some(ms) => humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(ms)).to_string(),
+            Some(ms) => format_time_to_second(ms),
             None => "never".to_owned(),
         };
         let failed = ago(item.failed_ms, now_ms);

@@ -6,7 +6,7 @@
 
 use super::files;
 use super::inventory::{Host, Https, Inventory};
-use crate::{print_stderr, print_stdout, write_stdout};
+use crate::{admin::format_time_to_second, print_stderr, print_stdout, write_stdout};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use placement::{NodeId, NodeState};
 use proto::cluster::v1::{
@@ -19,7 +19,7 @@ use rushroom_tls::issue::{Subject, certificate_paths, issue_certificate, sign_re
 use rushroom_tls::{Identity, Tls};
 use rustls::pki_types::CertificateDer;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 
@@ -140,12 +140,8 @@ impl Renewal {
 
     async fn renew_https(&self, client: &mut CertificatesClient<Channel>, host: &Host) -> Result<()> {
         let name = format!("HTTPS on {}", host.name);
-        let current = match client.get_https(pb::GetHttpsCertificateRequest {}).await {
-            Ok(reply) => reply.into_inner(),
-            // Its cluster certificate, which was issued at the same time, is not due.
-            Err(status) if is_from_earlier_release(&status) => return Ok(()),
-            Err(status) => return Err(describe(status)),
-        };
+        let current = client.get_https(pb::GetHttpsCertificateRequest {}).await;
+        let current = current.map_err(describe)?.into_inner();
         if current.certificate.is_empty() {
             return Ok(());
         }
@@ -202,15 +198,7 @@ async fn overview(operator: &Tls, host: &Host) -> Result<ClusterOverview> {
     Ok(decode_overview(client.overview(request).await?.into_inner())?)
 }
 
-/// A node denies the methods that it does not know, and allows an operator all of this service's.
-fn is_from_earlier_release(status: &tonic::Status) -> bool {
-    status.code() == tonic::Code::PermissionDenied
-}
-
 fn describe(status: tonic::Status) -> anyhow::Error {
-    if is_from_earlier_release(&status) {
-        return anyhow!("[too_old] it runs a release without online renewal");
-    }
     anyhow!("{}", status.message())
 }
 
@@ -219,8 +207,7 @@ fn expires_within(not_after: i64, period: Duration) -> bool {
 }
 
 fn format_time(unix_s: i64) -> String {
-    let time = UNIX_EPOCH + Duration::from_secs(unix_s.max(0).cast_unsigned());
-    humantime::format_rfc3339_seconds(time).to_string()
+    format_time_to_second(unix_s.max(0).cast_unsigned() * 1_000)
 }
 
 fn report(holder: &str, is_renewed: bool, not_after: i64) -> Result<()> {

@@ -6,10 +6,6 @@ use placement::roster::{Load, Member, Roles};
 use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 
-/// The newest cluster version of release 0.2.0, whose reports name none. A lower one would make such a node exit
-/// while its cluster waits for the upgrade.
-const UNREPORTED_CLUSTER_VERSION: u32 = 5;
-
 pub fn encode_member(member: &Member) -> pb::Member {
     let load = |Load { used, capacity }| Some(pb::Load { used, capacity });
     pb::Member {
@@ -66,7 +62,7 @@ pub(super) fn encode_report(report: &Report) -> pb::MemberReport {
         sequence: report.sequence,
         admitted: report.is_admitted,
         left: report.has_left,
-        max_cluster_version: Some(report.max_cluster_version),
+        max_cluster_version: report.max_cluster_version,
     }
 }
 
@@ -77,7 +73,7 @@ pub(super) fn decode_report(report: pb::MemberReport) -> Report {
         sequence: report.sequence,
         is_admitted: report.admitted,
         has_left: report.left,
-        max_cluster_version: report.max_cluster_version.unwrap_or(UNREPORTED_CLUSTER_VERSION),
+        max_cluster_version: report.max_cluster_version,
     }
 }
 

@@ -145,8 +145,6 @@ fn holds_id(known: &Report, claim: &Report) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::roster::convert::{decode_report, encode_report};
-    use raft_store::state::cluster_version::MIN_CLUSTER_VERSION;
 
     fn report(grpc: &str, instance: u64, sequence: u64) -> Report {
         let member = Member {
@@ -181,18 +179,6 @@ mod tests {
         (restarted.sequence, restarted.has_left) = (2, true);
         table.insert(restarted, Source::Direct, now);
         assert!(table.check_upgrade(7).is_ok());
-    }
-
-    #[test]
-    fn a_node_that_reports_no_version_stays_attached_to_its_cluster_and_blocks_the_migration() {
-        let (mut table, mut map) = (ReportTable::default(), ClusterMap::default());
-        map.rebalance.cluster_version = 5;
-        let mut sent = encode_report(&report("a:1", 5, 1));
-        sent.max_cluster_version = None;
-        let old = decode_report(sent);
-        assert_eq!(table.check(&old, &map), Ok(()));
-        table.insert(old, Source::Direct, Instant::now());
-        assert!(table.check_upgrade(MIN_CLUSTER_VERSION).is_err());
     }
 
     #[test]

@@ -65,7 +65,7 @@ pub(crate) struct CheckpointInfo {
     pub(crate) key: String,
     /// The time of the last checkpoint whose expiry sweeps the blocks.
     pub(crate) checked_ms: u64,
-    /// Only release 0.5.0 uses this field, and it requires it.
+    /// Unused, but release 0.6.0 requires it and the checksum of a stored manifest covers it.
     pub(crate) read_cursor: Vec<usize>,
 }
 

@@ -2,11 +2,11 @@
 //!
 //! The copies have the same bytes and share a directory, so one listing shows both. Callers name only the first.
 //!
-//! | First copy | Second copy | To release 0.5.0, the second is |
-//! |---|---|---|
-//! | `TIME-NODE-SESSION.seg` | `NODE` + 2^63 | Another node's segment, which it reads and expires |
-//! | `LEVEL-ID`, a block | `LEVEL` xor 128 | An unreachable block, which its weekly sweep deletes |
-//! | Any other `NAME` | `copy.NAME.2` | An unknown file, which it deletes with its snapshot |
+//! | First copy | Second copy |
+//! |---|---|
+//! | `TIME-NODE-SESSION.seg` | `NODE` + 2^63 |
+//! | `LEVEL-ID`, a block | `LEVEL` xor 128 |
+//! | Any other `NAME` | `copy.NAME.2` |
 //!
 //! The first copy is written first and deleted last. An interrupted step thus never leaves only the second, and a
 //! reader that finds only the second has found damage.

@@ -1,4 +1,4 @@
-//! Runs the patrol of the backup on the leader of shard 0. It also adds the second copies that release 0.5.0 omits.
+//! Runs the patrol of the backup on the leader of shard 0. It also adds the second copies that an older backup lacks.
 
 use super::context::{BackupContext, Work};
 use rushroom_storage::backup::continuous::ContinuousStore;
@@ -50,7 +50,7 @@ async fn run_as_leader(backup: &BackupContext, store: &ContinuousStore) {
         };
         let due_at = match &result {
             Err(_) => Instant::now() + progress.backoff,
-            // A node of release 0.5.0 may still be writing.
+            // Only a pass that finds every object paired lets later ones count a missing copy as damage.
             Ok(report) if report.unpaired.count > 0 => Instant::now() + schedule.patrol_retry_period(),
             Ok(_) => progress
                 .round

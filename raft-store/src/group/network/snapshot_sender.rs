@@ -244,12 +244,12 @@ impl ReplicaClient {
         progress: pb::SnapshotProgress,
         chunks: &mpsc::Sender<pb::SnapshotChunk>,
     ) -> Result<(), CallError> {
-        let (len, zstd) = (self.peers.options().snapshot_chunk_bytes, progress.accepts_zstd);
+        let len = self.peers.options().snapshot_chunk_bytes;
         self.send_chunk(chunks, OutgoingChunk::new(Bytes::new(), false, |_, _| Part::Head(head)))
             .await?;
         for number in progress.cold..stored.cold.count {
             let store = self.cold.clone();
-            let split = run_blocking(move || Ok(cold_chunks(number, &store.read_encoded(number)?, len, zstd)));
+            let split = run_blocking(move || Ok(cold_chunks(number, &store.read_encoded(number)?, len)));
             for chunk in split.await.map_err(read_error)? {
                 self.send_chunk(chunks, chunk).await?;
             }
@@ -258,7 +258,7 @@ impl ReplicaClient {
             let file = stored.clone();
             let read = run_blocking(move || {
                 let data = file.read_chunk(at, len).inspect_err(|_| file.mark_suspect())?;
-                Ok(OutgoingChunk::new(data, zstd, |data, crc32c| {
+                Ok(OutgoingChunk::new(data, true, |data, crc32c| {
                     Part::State(pb::StateChunk { at, data, crc32c })
                 }))
             });
@@ -306,7 +306,7 @@ fn queue_request(sender: &mut BlockSender, block: pb::TreeBlock) -> Result<(), C
     queued.map_err(|error| CallError::Refused(format!("invalid block request: {error}")))
 }
 
-fn cold_chunks(number: u64, record: &Bytes, len: usize, zstd: bool) -> Vec<OutgoingChunk> {
+fn cold_chunks(number: u64, record: &Bytes, len: usize) -> Vec<OutgoingChunk> {
     let chunk = |from: usize| {
         let (size, at) = (record.len() as u64, from as u64);
         let part = |data, crc32c| {
@@ -318,7 +318,7 @@ fn cold_chunks(number: u64, record: &Bytes, len: usize, zstd: bool) -> Vec<Outgo
                 crc32c,
             })
         };
-        OutgoingChunk::new(record.slice(from..record.len().min(from + len)), zstd, part)
+        OutgoingChunk::new(record.slice(from..record.len().min(from + len)), true, part)
     };
     (0..record.len()).step_by(len).map(chunk).collect()
 }

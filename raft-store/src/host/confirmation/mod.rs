@@ -319,7 +319,7 @@ fn record_poll(inner: &HostInner, result: PollResult) {
 }
 
 impl Inquiry {
-    /// A running leader is more exact than a WAL mark, and a leader of release 0.5.0 has no marks.
+    /// A running leader is more exact than a WAL mark.
     fn has_lost_acknowledged(&self, leader: &pb::ReplicaPosition) -> bool {
         let acknowledged = leader.acknowledged.get(&self.group.id).copied();
         let last_index = self.group.log.last_log_id().map(|id| id.index);

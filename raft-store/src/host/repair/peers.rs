@@ -10,7 +10,7 @@ use bytes::Bytes;
 use placement::{NodeId, ReplicaId};
 use proto::raft::v1::{self as pb, raft_client::RaftClient};
 use std::{io, time::Duration};
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// The time for one page, or for one part of a record. The caller may be delaying the replica's snapshots.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,16 +31,8 @@ impl RepairPeer {
         Ok(RaftClient::new(channel).max_decoding_message_size(MESSAGE_MAX))
     }
 
-    /// `Unsupported` means that the peer runs release 0.5.0.
     fn call_error(self, status: &Status) -> io::Error {
-        let kind = match status.code() {
-            Code::Unimplemented => io::ErrorKind::Unsupported,
-            _ => io::ErrorKind::Other,
-        };
-        io::Error::new(
-            kind,
-            format!("node {}: {}: {}", self.node.0, status.code(), status.message()),
-        )
+        io::Error::other(format!("node {}: {}: {}", self.node.0, status.code(), status.message()))
     }
 
     async fn in_time<T>(self, call: impl Future<Output = Result<T, Status>>) -> io::Result<T> {

@@ -91,7 +91,7 @@ impl RepairTask {
                 tracing::warn!(shard = group.shard.0, %error, "cannot mark a corrupt replica; a restart forgets it");
             }
             let error = self.request_snapshot().await;
-            if self.should_be_replaced(error.as_ref()) {
+            if self.should_be_replaced() {
                 return Some(DamageOutcome::Replace(damage.cause().unwrap_or_default()));
             }
             let error = error.or(round.error);
@@ -119,8 +119,8 @@ impl RepairTask {
         round.has_repaired || std::mem::take(&mut self.may_reopen)
     }
 
-    /// Whether a stalled replica should close, so that the mover replaces it. `error` is why it got no snapshot.
-    fn should_be_replaced(&self, error: Option<&io::Error>) -> bool {
+    /// Whether a stalled replica should close, so that the mover replaces it.
+    fn should_be_replaced(&self) -> bool {
         let Some(host) = self.host.upgrade().filter(|_| self.group.is_stalled()) else {
             return false;
         };
@@ -129,8 +129,7 @@ impl RepairTask {
         let is_dispensable = peers.iter().filter(is_up).count() * 2 > peers.len() + 1;
         // It takes no snapshots, so nothing else bounds its log.
         let is_too_long = (1..self.group.log.bytes()).contains(&host.options.raft.log_memory_bytes);
-        let are_peers_too_old = error.is_some_and(|error| error.kind() == io::ErrorKind::Unsupported);
-        is_dispensable && (is_too_long || are_peers_too_old)
+        is_dispensable && is_too_long
     }
 
     /// Asks for a snapshot if nothing else helps, and returns why that failed.
@@ -143,13 +142,12 @@ impl RepairTask {
             let leader = group.current_leadership().leader;
             peers.retain(|peer| needs_snapshot && Some(peer.node) == leader);
         }
-        let mut errors = Vec::new();
+        let mut first_error = None;
         for peer in peers {
-            errors.push(peer.request_snapshot(group).await.err()?);
+            let error = peer.request_snapshot(group).await.err()?;
+            first_error.get_or_insert(error);
         }
-        errors
-            .into_iter()
-            .min_by_key(|error| error.kind() == io::ErrorKind::Unsupported)
+        first_error
     }
 
     /// Sleeps until the next round. A stall ends the wait.

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use placement::{Node, NodeId, ReplicaId};
 use proto::cluster::v1::{self as pb, moves_client::MovesClient};
 use std::time::Duration;
-use tonic::{Code, Request, Status, transport::Channel};
+use tonic::{Request, Status, transport::Channel};
 
 /// Longer than the time for which the server tries to commit the change.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -36,17 +36,11 @@ impl MoveClient {
     pub(crate) async fn identify(&self, peer: NodeId) -> Option<DiskState> {
         let mut client = self.client(peer).ok()?;
         let reply = client.identify(pb::IdentifyRequest { node: self.me.0 });
-        match tokio::time::timeout(STATUS_TIMEOUT, reply).await.ok()? {
-            Ok(reply) => {
-                let reply = reply.into_inner();
-                let roster = reply.roster.into_iter().map(|(node, disk_id)| (NodeId(node), disk_id));
-                let member = || DiskState::Member(roster.collect());
-                Some(reply.empty_disk.map_or_else(member, DiskState::Empty))
-            }
-            // Release 0.1.0 starts its replicas without this protocol.
-            Err(status) if status.code() == Code::Unimplemented => Some(DiskState::Member([].into())),
-            Err(_) => None,
-        }
+        let reply = tokio::time::timeout(STATUS_TIMEOUT, reply).await.ok()?;
+        let reply = reply.ok()?.into_inner();
+        let roster = reply.roster.into_iter().map(|(node, disk_id)| (NodeId(node), disk_id));
+        let member = || DiskState::Member(roster.collect());
+        Some(reply.empty_disk.map_or_else(member, DiskState::Empty))
     }
 }
 
@@ -68,7 +62,6 @@ pub async fn request_rejoin(channel: Channel, node: &Node) -> Result<ReplicaId, 
     };
     match tokio::time::timeout(REJOIN_TIMEOUT, exchange).await {
         Ok(Ok(reply)) => Ok(ReplicaId(reply.into_inner().meta_replica)),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Err(RejoinError::Unsupported),
         Ok(Err(status)) => Err(RejoinError::Rpc(Box::new(status))),
         Err(_) => Err(RejoinError::Timeout),
     }

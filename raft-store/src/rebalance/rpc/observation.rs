@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// What decides whether a node's open replicas count towards a quorum. Release 0.5.0 reports none of it.
+/// What decides whether a node's open replicas count towards a quorum.
 #[derive(Default)]
 pub(crate) struct VotingStatus {
     pub(crate) unconfirmed: BTreeSet<ReplicaId>,

@@ -26,8 +26,8 @@ struct Removal {
 
 impl Api {
     /// Removes a user's messages so far from the chat of an auction or a show. Returns false if that covered only the
-    /// chat's last 200 messages, as on release 0.5.0 during its upgrade. The seller's own request covers all of
-    /// their chats. `at_ms` is the time of one of the messages, and is needed if none is among the chat's last 1,000.
+    /// chat's last 200 messages. The seller's own request covers all of their chats. `at_ms` is the time of one of the
+    /// messages, and is needed if none is among the chat's last 1,000.
     ///
     /// # Errors
     /// See [`ApiError`].

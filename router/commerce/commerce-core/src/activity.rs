@@ -338,7 +338,7 @@ impl Activity {
         }
     }
 
-    /// Release 0.5.0 cannot read an inbox with `WorkQueued` or `ReturnAccepted`, so each is stored as an older kind.
+    /// `WorkQueued` and `ReturnAccepted` are each stored as another kind, with a field that tells them apart.
     #[must_use]
     pub fn shown_kind(&self) -> ActivityKind {
         match self.kind {

@@ -62,9 +62,6 @@ impl Default for Cursor {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct SellerWalk {
     finished_shards: u32,
-    /// Always set. Without it, a node of release 0.5.0 would take `after` for an auction.
-    #[serde(default)]
-    is_by_orders: bool,
     /// The last seller that was read in the next shard.
     after: Option<Id>,
     /// The sellers that remain to be scanned, from the last.
@@ -110,10 +107,7 @@ pub async fn step(cx: &Context, since_ms: u64, cursor: Cursor, report: &mut Repo
             }
             match page.next {
                 Some(next) => Position::Charges(Some(next)),
-                None => Position::Sellers(SellerWalk {
-                    is_by_orders: true,
-                    ..SellerWalk::default()
-                }),
+                None => Position::Sellers(SellerWalk::default()),
             }
         }
         Position::Sellers(mut walk) => {

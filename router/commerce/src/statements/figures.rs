@@ -76,23 +76,12 @@ impl Category {
 
 /// An amount for each category, in minor units. A positive one raises the seller's balance.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Vec<i128>", into = "Vec<i128>")]
+#[serde(from = "Vec<i128>")]
 pub struct Totals([i128; Category::ALL.len()]);
 
 impl From<Vec<i128>> for Totals {
     fn from(amounts: Vec<i128>) -> Totals {
         Totals(std::array::from_fn(|at| amounts.get(at).copied().unwrap_or(0)))
-    }
-}
-
-/// Nodes of release 0.4.0 accept only the categories before `Tax`.
-impl From<Totals> for Vec<i128> {
-    fn from(totals: Totals) -> Vec<i128> {
-        let mut amounts = totals.0.to_vec();
-        if totals.of(Category::Tax) == 0 {
-            amounts.truncate(Category::Tax as usize);
-        }
-        amounts
     }
 }
 

@@ -51,9 +51,6 @@ pub enum Error {
     /// A rule of shows forbids the request.
     #[error(transparent)]
     Show(#[from] ShowRefusal),
-    /// A node of release 0.5.0 has yet to learn that the cluster is at this version.
-    #[error("this feature needs cluster version {0}; run `admin cluster upgrade`")]
-    NeedsVersion(u32),
     /// A record of this kind was written by a newer release, and rewriting it would lose data.
     #[error("a {0} record has a newer format than this node supports; finish the upgrade")]
     NewerFormat(String),
@@ -191,15 +188,6 @@ impl Error {
             error: Box::new(self),
             cause,
             limit: Some(limit),
-        }
-    }
-
-    /// The refusal without its cause and limit.
-    #[must_use]
-    pub fn unexplained(self) -> Error {
-        match self {
-            Error::Explained { error, .. } => *error,
-            error => error,
         }
     }
 

@@ -7,7 +7,7 @@ type Schemas = components['schemas'];
 export type Load = Schemas['NodeLoad'];
 export type RosterEntry = Omit<Schemas['RosterEntry'], 'publishers'>;
 export type MapNode = Pick<Schemas['MapNode'], keyof Schemas['NodeSummary'] | 'standing' | 'decommissioning'>;
-export type Shard = Omit<Schemas['ShardPlacement'], 'replica_ids'>;
+export type Shard = Omit<Schemas['ShardPlacement'], 'replica_ids' | 'can_commit' | 'availability'>;
 export type Survival = Schemas['SurvivalGoal'];
 export type RegionPolicy = Schemas['RegionPolicy'];
 export type PlannedMove = Omit<Schemas['PlannedMove'], 'reason'>;
@@ -40,9 +40,12 @@ interface OverviewLists {
   sealed: Pick<Schemas['RecoveryFence'], 'shard'>[];
   history: Move[];
   audit: AuditEntry[];
+  /** These two are unknown while the admin API is disabled. */
+  holds?: Hold[];
+  backup?: BackupHealth;
 }
 
-export type Overview = Omit<Schemas['ClusterOverview'], keyof OverviewLists | 'epoch'> & OverviewLists;
+export type Overview = Omit<Schemas['ClusterOverview'], keyof OverviewLists | 'epoch' | 'run_state'> & OverviewLists;
 
 export type Activity = Schemas['ClusterActivity'];
 export type Sample = Schemas['ActivitySample'];
@@ -111,13 +114,13 @@ export type ShardHealth = 'healthy' | 'degraded' | 'unavailable';
 /** The server names a leader only for a shard that can commit. */
 export function shardHealth(shard: Shard): ShardHealth {
   if (shard.leader === null) return 'unavailable';
-  return shard.offline?.length ? 'degraded' : 'healthy';
+  return shard.offline.length ? 'degraded' : 'healthy';
 }
 
 /** Whether a node is up, and so is its replica of the shard if it has one. */
-export const isReplicaUp = (shard: Shard, node: NodeView): boolean => node.alive && !shard.offline?.includes(node.id);
+export const isReplicaUp = (shard: Shard, node: NodeView): boolean => node.alive && !shard.offline.includes(node.id);
 
-/** The warnings that no hold repeats. */
+/** Leaves out the holds, which a node's `/readyz` reports among its warnings. */
 export const otherWarnings = (warnings: string[], holds: Hold[]): string[] =>
   warnings.filter((text) => !holds.some((hold) => text.startsWith(hold.message)));
 

@@ -67,7 +67,7 @@ const overview = {
     shard: move.shard,
     why: index % 5 ? 'node 12 is at its limit of concurrent moves' : 'a live auction closes soon',
   })),
-  overrides: [{ shard: 41, wish: 'pin', node: 3, owner: 'olga', until_ms: 2e12 }],
+  overrides: [{ shard: 41, constraint: 'pin', node: 3, owner: 'olga', until_ms: 2e12 }],
   history: moves.slice(0, 3).map((move) => ({ ...move, ended_ms: move.began_ms + 1_400 })),
 };
 

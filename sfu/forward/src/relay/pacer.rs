@@ -71,11 +71,11 @@ pub struct TrunkPacer<P> {
     allocation_due_us: i64,
 }
 
-impl<P> TrunkPacer<P> {
-    /// A child that sends no feedback is never limited, except in its replays and retransmissions.
-    pub fn new(has_feedback: bool) -> TrunkPacer<P> {
+impl<P> Default for TrunkPacer<P> {
+    /// Allows every layer until the child's feedback shows congestion.
+    fn default() -> TrunkPacer<P> {
         let mut controller = CongestionController::starting_at_top();
-        controller.set_twcc(has_feedback);
+        controller.set_twcc(true);
         TrunkPacer {
             controller,
             now_us: 0,
@@ -86,7 +86,9 @@ impl<P> TrunkPacer<P> {
             allocation_due_us: 0,
         }
     }
+}
 
+impl<P> TrunkPacer<P> {
     /// Moves the clock forward.
     pub fn advance(&mut self, now_us: i64) {
         self.now_us = self.now_us.max(now_us);

@@ -28,7 +28,7 @@
 //! The trunk sequence is the low 32 bits of the packet's extended sequence number at the origin. It is the same on
 //! every hop, so a node can NACK any other node and detect duplicates.
 //!
-//! Frames 11 to 14 are for congestion control. A parent uses them only with a child whose lease has `reports_arrivals`.
+//! Frames 11 to 14 are for congestion control.
 //!
 //! Integers are big-endian. Send times and ages are in ms, all other times in µs, each on its sender's clock.
 

@@ -76,11 +76,7 @@ impl NodeStores {
 async fn describe(client: &NodeClient, node: NodeId, address: &str) -> Result<Vec<RemoteStore>, String> {
     let mut client = client.media_files(address).await.map_err(|error| error.to_string())?;
     let reply = client.describe(pb::DescribeMediaRequest {}).await;
-    let reply = reply.map_err(|status| match status.code() {
-        // With TLS, a node denies the calls of a service that it does not know.
-        Code::Unimplemented | Code::PermissionDenied => "it runs a release without media backups".to_owned(),
-        _ => status.message().to_owned(),
-    })?;
+    let reply = reply.map_err(|status| status.message().to_owned())?;
     let stores = reply.into_inner().stores.into_iter().map(|info| RemoteStore {
         node,
         info,

@@ -11,7 +11,7 @@ use placement::{NodeId, ShardId};
 use proto::cluster::v1 as pb;
 use router::ports::admin_api::LostAuctions;
 use rushroom_admin::rejection;
-use rushroom_tasks::holds::UPGRADING_CODE;
+use rushroom_tasks::holds::HoldKind;
 use serde_json::{Value, json};
 use std::{fmt::Write as _, process::ExitCode, time::Duration};
 
@@ -63,10 +63,9 @@ async fn wait_for_migration(client: &NodeClient) -> Result<()> {
         if let Some(shard) = overview.map.rebalance.fenced.keys().next() {
             bail!("the cluster takes no users until shard {} is restored too", shard.0);
         }
-        let notice = overview
-            .warnings
-            .into_iter()
-            .find(|text| text.starts_with(UPGRADING_CODE));
+        let mut holds = overview.holds.into_iter();
+        let hold = holds.find(|hold| hold.kind == HoldKind::Upgrading.as_str());
+        let notice = hold.map(|hold| hold.message);
         if let Some(text) = notice.as_ref().filter(|_| notice != printed) {
             print_stderr(text);
         }

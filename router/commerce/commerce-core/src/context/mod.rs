@@ -85,7 +85,7 @@ pub struct ForwardedOperation {
     pub name: String,
     /// The operation as JSON.
     pub input: Box<RawValue>,
-    /// Whether the sender can decode `Error::Explained`, which a node of release 0.5.0 cannot.
+    /// Always set. Without it, a leader of release 0.6.0 omits the cause of a refusal.
     #[serde(default)]
     pub accepts_causes: bool,
 }
@@ -197,7 +197,7 @@ impl Context {
 
     /// Runs a procedure at the leader of its partition, or here if it fails there.
     pub async fn delegate<P: Procedure>(&self, procedure: &P) -> Result<P::Output> {
-        // The leader may run an older release, or need longer than one call between nodes may take.
+        // The leader may run the previous release, or need longer than one call between nodes may take.
         let encode = || encode_request(P::NAME, to_raw_value(procedure));
         let forwarded = self.ports.cluster.forward(procedure.partition(), &encode).await;
         if let Ok(Some(response)) = forwarded

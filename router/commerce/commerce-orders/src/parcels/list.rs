@@ -118,8 +118,7 @@ enum OrderSelection {
 pub(super) struct ScanOrders {
     seller: Id,
     selection: OrderSelection,
-    /// Narrows `OrderSelection::Current`. A leader of release 0.5.0 ignores it.
-    #[serde(default)]
+    /// Narrows `OrderSelection::Current`.
     only_to_ship: bool,
     before: Option<u64>,
 }

@@ -30,7 +30,7 @@ const PART_MAX: u32 = 31;
 /// For errors that a whole audience gets at once, as after a failover. A CDN coalesces only cacheable responses.
 const CACHEABLE_ERROR: &str = "public, max-age=1";
 
-/// The directory of a timeline's files. An origin of release 0.3.0 uses random names, and never ends a playlist.
+/// The directory of a timeline's files.
 const TIMELINE: &str = "live/";
 /// How long a request waits for a failover. Some players stop at their first error, and hls.js waits for 10 s.
 const FAILOVER_WAIT: Duration = Duration::from_secs(8);

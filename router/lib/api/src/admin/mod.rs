@@ -1,7 +1,7 @@
 //! Requests and responses of `/api/v1/admin/*` and `/api/v1/cluster`. `rushroom admin --json` prints the same types.
 //!
-//! A field's JSON key is the one that was released, even where the field has a more standard name. A key that release
-//! 0.1.0 or 0.2.0 lacks is optional, because their nodes keep responding during a rolling upgrade.
+//! A field's JSON key is the one that was released, even where the field has a more standard name. A stateless node
+//! decodes these types from a shard node's response, so a key that the previous release requires must still be sent.
 
 mod activity;
 mod consistency;

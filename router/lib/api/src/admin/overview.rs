@@ -18,11 +18,10 @@ pub struct ClusterOverview {
     /// The meta shard's leader did not respond, so the map may be stale.
     #[serde(rename = "may_be_old")]
     pub may_be_stale: bool,
-    /// Problems with the nodes' configuration, disks or regions. Each hold is repeated here, starting with its message.
+    /// Problems with the nodes' configuration, disks or regions.
     pub warnings: Vec<String>,
-    /// Everything that holds the cluster. Absent from releases up to 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub holds: Option<Vec<ClusterHold>>,
+    /// Everything that holds the cluster.
+    pub holds: Vec<ClusterHold>,
     /// The shard nodes.
     pub nodes: Vec<MapNode>,
     /// All shards, starting with the meta shard (0).
@@ -32,12 +31,10 @@ pub struct ClusterOverview {
     /// All nodes, including the stateless ones.
     #[serde(default)]
     pub roster: Vec<RosterEntry>,
-    /// The state of continuous backup. Absent from release 0.2.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub backup: Option<BackupHealth>,
-    /// Whether the cluster is the live site. Absent from releases up to 0.3.0, whose clusters always are.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub run_state: Option<RunState>,
+    /// The state of continuous backup.
+    pub backup: BackupHealth,
+    /// Whether the cluster is the live site.
+    pub run_state: RunState,
     /// Shards that are offline for a restore or unsafe recovery.
     #[serde(rename = "sealed")]
     pub fenced: Vec<RecoveryFence>,
@@ -111,10 +108,9 @@ pub struct MapNode {
     pub leads: u64,
     /// The number of moves in progress that involve it.
     pub moves: u64,
-    /// Whether it holds a replica of the meta shard. Release 0.2.0 sends only `keeps_map`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub has_meta_replica: Option<bool>,
-    /// Deprecated: use `has_meta_replica`.
+    /// Whether it holds a replica of the meta shard.
+    pub has_meta_replica: bool,
+    /// Deprecated: use `has_meta_replica`. A stateless node of release 0.6.0 requires it.
     #[cfg_attr(feature = "openapi", schema(deprecated))]
     pub keeps_map: bool,
     /// The typical round trip in milliseconds to each shard node outside its LAN, by node id.
@@ -189,16 +185,12 @@ pub struct ShardPlacement {
     /// The leader. `null` unless the shard can commit.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<u64>,
-    /// Whether its leader reaches a quorum of open, confirmed voters. Absent from releases up to 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub can_commit: Option<bool>,
-    /// `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`. Absent
-    /// from releases up to 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub availability: Option<String>,
-    /// The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub offline: Option<Vec<u64>>,
+    /// Whether its leader reaches a quorum of open, confirmed voters.
+    pub can_commit: bool,
+    /// `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`.
+    pub availability: String,
+    /// The nodes whose replica is unreachable, closed or unconfirmed.
+    pub offline: Vec<u64>,
     /// The region that leads it under the region policy.
     pub home_region: Option<String>,
     /// The nodes that hold a replica.
@@ -306,10 +298,9 @@ pub struct RecoveryFence {
 pub struct PlacementOverride {
     /// Shard id.
     pub shard: u32,
-    /// What it requires. Release 0.2.0 sends only `wish`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub constraint: Option<PlacementConstraint>,
-    /// Deprecated: use `constraint`.
+    /// What it requires.
+    pub constraint: PlacementConstraint,
+    /// Deprecated: use `constraint`. The console and a stateless node of release 0.6.0 require it.
     #[cfg_attr(feature = "openapi", schema(deprecated))]
     pub wish: PlacementConstraint,
     /// The node to which the constraint applies.

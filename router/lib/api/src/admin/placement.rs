@@ -92,10 +92,9 @@ pub struct PlacementExplanation {
     pub candidates: Vec<PlacementCandidate>,
     /// The shard's overrides, including ignored ones.
     pub overrides: Vec<PlacementOverride>,
-    /// The ignored overrides with their reasons, and other notes. Release 0.2.0 sends only `void`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub notes: Option<Vec<String>>,
-    /// Deprecated: use `notes`.
+    /// The ignored overrides with their reasons, and other notes.
+    pub notes: Vec<String>,
+    /// Deprecated: use `notes`. A stateless node of release 0.6.0 requires it.
     #[cfg_attr(feature = "openapi", schema(deprecated))]
     pub void: Vec<String>,
     /// The region that leads the shard under the region policy.
@@ -114,9 +113,8 @@ pub struct PlacementCandidate {
     pub node: u64,
     /// Its failure domain.
     pub zone: String,
-    /// Its region. Absent from release 0.2.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub region: Option<String>,
+    /// Its region.
+    pub region: String,
     /// Its membership state.
     #[serde(rename = "standing")]
     pub state: NodeState,

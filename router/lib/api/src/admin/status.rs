@@ -56,9 +56,8 @@ pub struct ShardStatus {
     /// The leader. `null` unless the shard can commit.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<u64>,
-    /// The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub offline: Option<Vec<u64>>,
+    /// The nodes whose replica is unreachable, closed or unconfirmed.
+    pub offline: Vec<u64>,
     /// The Raft term, if a replica reported it.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub term: Option<u64>,
@@ -82,9 +81,8 @@ pub struct ShardStatus {
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub applied: Option<u64>,
     /// Up to 64 auctions whose command queue lagged at a recent leader change, as the responding node's replica saw.
-    #[serde(default)]
     pub backlog: Vec<EpochBacklog>,
-    /// Deprecated: use `backlog`.
+    /// Deprecated: use `backlog`. A stateless node of release 0.6.0 requires it.
     #[cfg_attr(feature = "openapi", schema(deprecated))]
     pub behind: Vec<EpochBacklog>,
 }

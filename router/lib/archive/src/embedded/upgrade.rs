@@ -1,7 +1,7 @@
 //! Divides the single file of releases up to 0.5.0 into lists and chat logs.
 //!
-//! The chat logs keep that file's name and table. After a rollback, 0.5.0 therefore finds them, creates its other
-//! tables beside them, and fills those from the shards.
+//! The chat logs keep that file's name and table. A node that went from 0.6.0 back to 0.5.0 has list tables beside them
+//! again, and is divided a second time.
 
 use super::recovery::create_list_tables;
 use super::{BODIES, CHECKPOINTS, EVENTS, GENERATION, LISTS, RECORDS, SUMMARIES, UNINDEXED, chat_logs};

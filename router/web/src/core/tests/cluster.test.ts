@@ -31,7 +31,7 @@ const node = (id: number, more: Partial<MapNode> = {}): MapNode => ({
   standing: 'active',
   ...more,
 });
-const shard: Shard = { id: 1, leader: 1, replicas: [1, 2, 3], goal: null };
+const shard: Shard = { id: 1, leader: 1, replicas: [1, 2, 3], offline: [], goal: null };
 const cluster = (nodes: MapNode[], more: Partial<Overview> = {}): Overview => ({
   node: 1,
   version: 1,

@@ -148,12 +148,12 @@ export function MovesTab({ overview }: { overview: Overview }): VNode {
             label={t('cluster.overrides')}
             heads={[t('cluster.col.shard'), t('cluster.col.rule'), t('cluster.col.who'), t('cluster.col.expires'), '']}
           >
-            {overview.overrides.map(({ shard, node, wish, owner, until_ms }) => (
-              <tr key={`${shard}/${node}/${wish}`}>
+            {overview.overrides.map(({ shard, node, constraint, owner, until_ms }) => (
+              <tr key={`${shard}/${node}/${constraint}`}>
                 <th scope="row">
                   <ShardLink id={shard} />
                 </th>
-                <td>{t(`cluster.override.${wish}`, { id: node })}</td>
+                <td>{t(`cluster.override.${constraint}`, { id: node })}</td>
                 <td>{owner}</td>
                 <td>{formatDate(until_ms)}</td>
                 <td class="num">

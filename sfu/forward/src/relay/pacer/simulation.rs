@@ -251,7 +251,7 @@ pub(super) fn simulate(streams: usize, layers_kbps: &[u64], seed: u64, profiles:
     let stream = |index| SimulatedStream {
         index,
         layers: layers_kbps.iter().map(layer).collect(),
-        pacer: TrunkPacer::new(true),
+        pacer: TrunkPacer::default(),
         arrivals: ArrivalLog::default(),
         allowed: layers_kbps.len(),
         playing: 0,

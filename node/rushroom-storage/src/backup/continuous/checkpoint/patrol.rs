@@ -30,7 +30,7 @@ impl ContinuousStore {
         let mut names: BTreeSet<ObjectName> = listed.keys().copied().collect();
         if listed.values().any(|listed| !listed.is_pair) || slice.begins_turn(MAX_ROUNDS_BETWEEN_WALKS) {
             let retained = self.retained_blocks(shard, &BTreeSet::new()).await?;
-            // Release 0.5.0 deletes only the first copies of expired blocks.
+            // Where release 0.5.0 has expired a block, its second copy is left over.
             let left_over = listed
                 .iter()
                 .filter(|(name, listed)| !listed.is_pair && retained.is_garbage(name));

@@ -35,9 +35,7 @@ impl From<Error> for Problem {
             Error::WrongState(_) | Error::PaymentPageOpen => Problem::reason(Reason::WrongPhase),
             Error::Stale(_) => Problem::reason(Reason::Stale),
             Error::Limit(_) => Problem::reason(Reason::Limit),
-            Error::NeedsVersion(_) | Error::NewerFormat(_) | Error::Corrupt(_) | Error::Unbalanced(_) => {
-                Problem::edge(EdgeCode::Unavailable)
-            }
+            Error::NewerFormat(_) | Error::Corrupt(_) | Error::Unbalanced(_) => Problem::edge(EdgeCode::Unavailable),
             Error::Unavailable(_) => Problem {
                 retry_after_s: Some(1),
                 ..Problem::edge(EdgeCode::Unavailable)

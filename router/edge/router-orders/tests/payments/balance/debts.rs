@@ -144,16 +144,13 @@ async fn a_paid_seller_is_erased_at_once_and_a_later_chargeback_still_leads_to_t
 }
 
 #[tokio::test]
-async fn a_node_of_the_previous_release_gets_a_refusal_that_it_can_decode() {
+async fn a_forwarded_operation_is_refused_with_its_cause() {
     let site = CardSite::new().await;
-    let mut request = json!({"name": "debt.quote", "input": [site.seller.id, "KRW"]});
-    let run = async |request: &Value| {
-        let response = site.edge.edge.run_operation(request.to_string().into()).await;
-        serde_json::from_slice::<Value>(&response).unwrap()
-    };
-    let plain = json!({"wrong_state": "there is no debt in KRW"});
-    assert_eq!(run(&request).await, json!({"Err": plain}));
-    request["accepts_causes"] = json!(true);
-    let explained = json!({"error": plain, "cause": "no_debt", "limit": null});
-    assert_eq!(run(&request).await, json!({"Err": {"explained": explained}}));
+    let request = json!({"name": "debt.quote", "input": [site.seller.id, "KRW"], "accepts_causes": true});
+    let response = site.edge.edge.run_operation(request.to_string().into()).await;
+    let explained = json!({"error": {"wrong_state": "there is no debt in KRW"}, "cause": "no_debt", "limit": null});
+    assert_eq!(
+        serde_json::from_slice::<Value>(&response).unwrap(),
+        json!({"Err": {"explained": explained}})
+    );
 }
