@@ -207,9 +207,10 @@ pub fn order_options(config: &Config) -> router::OrderOptions {
 /// The `mail` settings, if e-mail is configured.
 pub fn mail_options(config: &Config) -> Result<Option<router::MailOptions>> {
     let given = |path: &str| (!path.is_empty()).then(|| std::path::PathBuf::from(path));
-    let ca_pem = given(&config.mail_smtp_ca).map(std::fs::read_to_string).transpose();
-    let ca_pem =
-        ca_pem.map_err(|error| anyhow::anyhow!("mail.smtp_ca: cannot read {}: {error}", config.mail_smtp_ca))?;
+    let ca_certificates = given(&config.mail_smtp_ca).map(|path| read_certificates(&path));
+    let ca_certificates = ca_certificates
+        .transpose()
+        .map_err(|error| anyhow::anyhow!("mail.smtp_ca: {}: {error}", config.mail_smtp_ca))?;
     Ok(config.sends_mail().then(|| router::MailOptions {
         from: config.mail_from.clone(),
         delay_ms: config.mail_delay_s * 1_000,
@@ -217,9 +218,14 @@ pub fn mail_options(config: &Config) -> Result<Option<router::MailOptions>> {
         host: config.mail_smtp_host.clone(),
         port: config.mail_smtp_port,
         tls: config.mail_smtp_tls,
-        ca_pem,
+        ca_certificates: ca_certificates.unwrap_or_default(),
         login: smtp_login(config),
     }))
+}
+
+fn read_certificates(path: &std::path::Path) -> Result<Vec<Vec<u8>>> {
+    let certificates = pem_file::certificates(&std::fs::read(path)?)?;
+    Ok(certificates.iter().map(|der| der.to_vec()).collect())
 }
 
 pub(super) fn smtp_login(config: &Config) -> router::SmtpLogin {

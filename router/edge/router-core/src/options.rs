@@ -346,8 +346,8 @@ pub struct MailOptions {
     pub port: u16,
     /// How the connection is encrypted.
     pub tls: SmtpTls,
-    /// The CA certificates that replace the system's.
-    pub ca_pem: Option<String>,
+    /// CA certificates in DER. If there are any, they replace the system's.
+    pub ca_certificates: Vec<Vec<u8>>,
     /// The credentials.
     pub login: SmtpLogin,
 }

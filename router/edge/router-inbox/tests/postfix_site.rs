@@ -66,7 +66,7 @@ impl PostfixSite {
             host: "127.0.0.1".into(),
             port: listener.local_addr().unwrap().port(),
             tls: SmtpTls::None,
-            ca_pem: None,
+            ca_certificates: Vec::new(),
             login: SmtpLogin::default(),
         };
         let proxy = Arc::new(Mutex::new(Proxy::default()));

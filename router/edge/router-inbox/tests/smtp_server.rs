@@ -52,7 +52,7 @@ impl SmtpServer {
                 } else {
                     SmtpTls::StartTls
                 },
-                ca_pem: Some(identity.cert.pem()),
+                ca_certificates: vec![identity.cert.der().to_vec()],
                 login: login("first"),
             },
             dir,

@@ -30,11 +30,10 @@ fn classify(stage: SmtpStage, error: &Error) -> MailError {
 
 fn tls_parameters(options: &MailOptions) -> Result<TlsParameters, Error> {
     let mut builder = TlsParameters::builder(options.host.clone());
-    if let Some(pem) = &options.ca_pem {
-        let roots = Certificate::from_pem(pem.as_bytes())?;
+    for der in &options.ca_certificates {
         builder = builder
             .certificate_store(CertificateStore::None)
-            .add_root_certificate(roots);
+            .add_root_certificate(Certificate::from_der(der.clone())?);
     }
     builder.build()
 }
