@@ -1,11 +1,16 @@
-//! Detects a file's encoding, and names the formats that are not delimited text.
+//! Decodes a file, and names the formats that are not delimited text.
 
 use crate::error::{Cause, FileError};
+use chardetng::{EncodingDetector, Iso2022JpDetection, Utf8Detection};
 use encoding_rs::{EUC_KR, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
 /// The largest file that is read.
 pub const MAX_FILE_BYTES: usize = 1 << 20;
+
+/// The Encoding Standard's EUC-KR is CP949. Any other guess is refused, because it may be a damaged Korean file, whose
+/// reasons for failure would be misread.
+const ENCODINGS: [&Encoding; 4] = [UTF_8, UTF_16LE, UTF_16BE, EUC_KR];
 
 const SAVE_AS_CSV: &str = "open it in a spreadsheet and save it as \"CSV UTF-8\"";
 
@@ -21,7 +26,8 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, FileError> {
         return Err(Cause::NotATable.error("the file is a PDF; download the results from the bank as CSV"));
     }
     let Some(text) = to_text(bytes) else {
-        return Err(Cause::Encoding.error(format!("the file is not text in UTF-8, UTF-16 or CP949; {SAVE_AS_CSV}")));
+        let message = format!("the file is not text in UTF-8, CP949 or UTF-16 with a byte order mark; {SAVE_AS_CSV}");
+        return Err(Cause::Encoding.error(message));
     };
     if text.trim().is_empty() {
         return Err(Cause::Empty.error("the file is empty"));
@@ -39,22 +45,11 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<String, FileError> {
 }
 
 fn to_text(bytes: &[u8]) -> Option<String> {
-    let candidates = match Encoding::for_bom(bytes) {
-        Some((marked, _)) => vec![marked],
-        None if bytes.contains(&0) => vec![utf16_byte_order(bytes)],
-        // The Encoding Standard's EUC-KR is CP949.
-        None => vec![UTF_8, EUC_KR],
-    };
-    let text = candidates
-        .into_iter()
-        .find_map(|encoding| encoding.decode_without_bom_handling_and_without_replacement(bytes))?;
-    (!text.contains('\0')).then(|| text.into_owned())
-}
-
-/// Most characters of a table are ASCII, whose high byte is zero.
-fn utf16_byte_order(bytes: &[u8]) -> &'static Encoding {
-    let zeros_at = |index: usize| bytes.as_chunks::<2>().0.iter().filter(|unit| unit[index] == 0).count();
-    if zeros_at(0) > zeros_at(1) { UTF_16BE } else { UTF_16LE }
+    let mut detector = EncodingDetector::new(Iso2022JpDetection::Deny);
+    detector.feed(bytes, true);
+    // A byte order mark overrides the guess.
+    let (text, encoding, is_malformed) = detector.guess(Some(b"kr"), Utf8Detection::Allow).decode(bytes);
+    (ENCODINGS.contains(&encoding) && !is_malformed && !text.contains('\0')).then(|| text.into_owned())
 }
 
 /// A title in angle brackets, such as `<이체 결과>`, is not markup.

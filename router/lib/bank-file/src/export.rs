@@ -156,11 +156,14 @@ impl<'a> Sheet<'a> {
         fields.collect()
     }
 
-    /// `quote_name` turns a user's text into a CSV field that is safe in a spreadsheet.
+    /// `guard_name` makes a user's text safe in a spreadsheet.
+    ///
+    /// Banks import this exact form, in which names are always quoted and codes never. The `csv` crate cannot write
+    /// it, because it has one quoting rule for all columns.
     ///
     /// # Errors
     /// If the encoding cannot hold a name.
-    pub fn to_csv(&self, encoding: Encoding, quote_name: fn(&str) -> String) -> Result<Vec<u8>, UnencodableName> {
+    pub fn to_csv(&self, encoding: Encoding, guard_name: fn(&str) -> String) -> Result<Vec<u8>, UnencodableName> {
         let mut text = self.header().join(",") + "\r\n";
         for transfer in &self.batch.transfers {
             if encoding == Encoding::Cp949 && !fits_cp949(&transfer.holder) {
@@ -170,7 +173,7 @@ impl<'a> Sheet<'a> {
             }
             let fields = self.row(transfer).into_iter().map(|field| match field {
                 Field::Code(code) => code.to_owned(),
-                Field::Name(name) => quote_name(name),
+                Field::Name(name) => format!("\"{}\"", guard_name(name).replace('"', "\"\"")),
                 Field::Amount(amount) => self.batch.currency.format(amount),
             });
             text += &fields.collect::<Vec<_>>().join(",");

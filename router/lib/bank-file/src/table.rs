@@ -1,4 +1,7 @@
 //! Splits a file into rows. The delimiter is the one with which a row near the top is the expected header.
+//!
+//! The `csv` crate needs to be told the delimiter, and a statistical sniffer could be misled by the title rows and by
+//! amounts such as `1,250,000`.
 
 use crate::{
     columns::Column,

@@ -59,8 +59,12 @@ fn refusals(bytes: &[u8], matching: Matching) -> Vec<(Option<u32>, Cause)> {
     errors.iter().map(|error| (error.row, error.cause)).collect()
 }
 
-fn quote(name: &str) -> String {
-    format!("\"{name}\"")
+fn unguarded(name: &str) -> String {
+    name.to_owned()
+}
+
+fn cp949(text: &str) -> Vec<u8> {
+    encoding_rs::EUC_KR.encode(&text.replace('#', ID)).0.into_owned()
 }
 
 #[test]
@@ -79,14 +83,25 @@ fn a_result_file_reads_the_same_after_a_spreadsheet_has_saved_it() {
         assert_eq!(read(&fixture(name), Matching::ByReference), expected, "{name}");
     }
     let text = String::from_utf8(fixture("source.csv")).unwrap();
-    let variants: [Vec<u8>; 4] = [
-        format!("\u{feff}{}", text.replace('\n', "\r\n")).into_bytes(),
+    let marked = format!("\u{feff}{text}");
+    let variants: [Vec<u8>; 5] = [
+        cp949(&text.replace('\n', "\r\n")),
+        marked.replace('\n', "\r\n").into_bytes(),
         text.replace('\n', "\r").into_bytes(),
-        text.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
     ];
     for bytes in variants {
         assert_eq!(read(&bytes, Matching::ByReference), expected);
+    }
+}
+
+#[test]
+fn one_korean_name_is_enough_to_read_a_file_as_cp949() {
+    for syllable in ('가'..='힣').step_by(7) {
+        let name = format!("김{syllable}수");
+        let bytes = cp949(&format!("{HEADER}#001,,1250000,failed,{name}\r\n"));
+        assert_eq!(read(&bytes, Matching::ByReference), [(2, 0, Outcome::Failed(name))]);
     }
 }
 
@@ -172,7 +187,7 @@ fn one_doubtful_row_refuses_the_file_with_its_line_and_cause() {
 #[test]
 fn other_files_are_refused_with_their_cause() {
     let exported = Sheet::new(&batch(), Layout::Korean)
-        .to_csv(Encoding::Utf8, quote)
+        .to_csv(Encoding::Utf8, unguarded)
         .unwrap();
     for (bytes, cause) in [
         (fixture("calc.xls"), Cause::Workbook),
@@ -180,6 +195,15 @@ fn other_files_are_refused_with_their_cause() {
         (fixture("calc-html.xls"), Cause::NotATable),
         (file("%PDF-1.7"), Cause::NotATable),
         (b"status,amount\nRen\xe9,1".to_vec(), Cause::Encoding),
+        (
+            HEADER.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            Cause::Encoding,
+        ),
+        // A memo that the bank has cut off inside a character.
+        (
+            [cp949(&format!("{HEADER}#001,,1250000,failed,해지")), b"\xb0\n".to_vec()].concat(),
+            Cause::Encoding,
+        ),
         (Vec::new(), Cause::Empty),
         (file(HEADER), Cause::Empty),
         (exported, Cause::NoHeader),
@@ -206,12 +230,12 @@ fn every_layout_keeps_leading_zeros_and_its_recovery_codes() {
     ] {
         for encoding in [Encoding::Utf8, Encoding::Cp949] {
             let sheet = Sheet::new(&batch, layout);
-            let bytes = sheet.to_csv(encoding, quote).unwrap();
+            let bytes = sheet.to_csv(encoding, unguarded).unwrap();
             // A byte order mark overrides the decoder's encoding.
             let (text, ..) = encoding_rs::EUC_KR.decode(&bytes);
             assert_eq!(text.lines().nth(2).unwrap(), row.replace('#', ID));
             assert_eq!(read_recovery_codes(&bytes).unwrap(), ["R1", "R2", "R3", "R4"]);
-            let plain = sheet.without_recovery_codes().to_csv(encoding, quote).unwrap();
+            let plain = sheet.without_recovery_codes().to_csv(encoding, unguarded).unwrap();
             assert_eq!(read_recovery_codes(&plain).unwrap_err().cause, Cause::NoHeader);
         }
     }
@@ -227,10 +251,10 @@ fn a_name_that_cp949_lacks_is_an_error() {
     batch.transfers[2].holder = "Nguyễn".into();
     let sheet = Sheet::new(&batch, Layout::English);
     assert_eq!(
-        sheet.to_csv(Encoding::Cp949, quote).unwrap_err().reference,
+        sheet.to_csv(Encoding::Cp949, unguarded).unwrap_err().reference,
         format!("{ID}003")
     );
-    let text = String::from_utf8(sheet.to_csv(Encoding::Utf8, quote).unwrap()).unwrap();
+    let text = String::from_utf8(sheet.to_csv(Encoding::Utf8, unguarded).unwrap()).unwrap();
     assert!(text.contains(",39.00,EUR,\"Nguyễn\","), "{text}");
 }
 

@@ -103,9 +103,10 @@ fn effect_of(transfer: &BankTransfer, outcome: &Outcome) -> Result<&'static str,
 /// Import the bank's result file, all or nothing, or preview it with `dry_run`. It is safe to repeat. For operators.
 /// Recorded in the audit log.
 ///
-/// The file is delimited text in UTF-8, UTF-16 or CP949, with at most 2,000 rows and 100 columns. The delimiter is a
-/// comma, semicolon, tab or `|`, or is named by `sep=`. The header needs a status, an amount and a memo with the
-/// reference, under any common English or Korean name. Titles, totals and footnotes are skipped.
+/// The file is delimited text in UTF-8, CP949 or UTF-16 with a byte order mark. It has at most 2,000 rows and 100
+/// columns. The delimiter is a comma, semicolon, tab or `|`, or is named by `sep=`. The header needs a status, an
+/// amount and a memo with the reference, under any common English or Korean name. Titles, totals and footnotes are
+/// skipped.
 ///
 /// An account column is checked if there is one, as far as its digits are not masked or rounded. A reference that is
 /// cut off after the file's id is completed from the account and the amount, if only one transfer fits. A transfer that

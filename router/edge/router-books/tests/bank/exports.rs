@@ -45,12 +45,7 @@ async fn a_download_keeps_names_as_text_and_numbers_whole() {
     let bytes = operator.download_bank_file(id, &xlsx).await.unwrap();
     let mut workbook = zip::ZipArchive::new(Cursor::new(bytes)).unwrap();
     let sheet = io::read_to_string(workbook.by_name("xl/worksheets/sheet1.xml").unwrap()).unwrap();
-    for cell in [
-        ">003</t>",
-        ">01012345678</t>",
-        "<v>3900</v>",
-        ">=T(&quot;Nguyễn&quot;),x</t>",
-    ] {
+    for cell in [">003</t>", ">01012345678</t>", "<v>3900</v>", ">=T(\"Nguyễn\"),x</t>"] {
         assert!(sheet.contains(cell), "{cell} in {sheet}");
     }
 }

@@ -1,6 +1,7 @@
 //! CSV (RFC 4180) for spreadsheets, with protection against formula injection (CWE-1236) and automatic conversions.
 
 use super::{Cell, SheetWriter};
+use csv::{Terminator, Writer, WriterBuilder};
 use regex::Regex;
 use router_core::util::time::rfc3339;
 use std::{io, mem, sync::LazyLock};
@@ -31,7 +32,19 @@ static CONVERTIBLE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&format!("(?i)^(?:{})$", forms.join("|"))).expect("a valid pattern")
 });
 
-pub struct CsvWriter(String);
+pub struct CsvWriter(Writer<Vec<u8>>);
+
+impl CsvWriter {
+    fn appending_to(output: Vec<u8>) -> CsvWriter {
+        let writer = WriterBuilder::new()
+            .terminator(Terminator::CRLF)
+            .flexible(true)
+            // This quotes a field with a semicolon, at which LibreOffice would otherwise start a new cell.
+            .comment(Some(b';'))
+            .from_writer(output);
+        CsvWriter(writer)
+    }
+}
 
 impl SheetWriter for CsvWriter {
     const MEDIA_TYPE: &'static str = "text/csv; charset=utf-8";
@@ -39,40 +52,39 @@ impl SheetWriter for CsvWriter {
 
     fn new(header: &[&str]) -> io::Result<CsvWriter> {
         // Excel reads the file as UTF-8 only if it starts with a byte order mark.
-        Ok(CsvWriter(format!("\u{feff}{}\r\n", header.join(","))))
+        let mut writer = CsvWriter::appending_to("\u{feff}".into());
+        writer.0.write_record(header)?;
+        Ok(writer)
     }
 
     fn write_row(&mut self, cells: &[Cell]) -> io::Result<()> {
-        let field = |cell: &Cell| match cell {
+        let fields = cells.iter().map(|cell| match cell {
             Cell::Text(value) => text(value),
-            Cell::Literal(value) => format!("\"{value}\""),
+            Cell::Literal(value) => value.clone(),
             Cell::Time { unix_ms } => rfc3339(*unix_ms),
             Cell::Amount(amount) => amount.to_string(),
-        };
-        self.0 += &cells.iter().map(field).collect::<Vec<_>>().join(",");
-        self.0 += "\r\n";
-        Ok(())
+        });
+        Ok(self.0.write_record(fields)?)
     }
 
-    fn take_output(&mut self) -> Vec<u8> {
-        mem::take(&mut self.0).into_bytes()
+    fn take_output(&mut self) -> io::Result<Vec<u8>> {
+        mem::replace(self, CsvWriter::appending_to(Vec::new())).finish()
     }
 
     fn finish(self) -> io::Result<Vec<u8>> {
-        Ok(self.0.into_bytes())
+        self.0.into_inner().map_err(|error| error.into_error())
     }
 }
 
-/// Quotes user text, with an apostrophe wherever a spreadsheet would otherwise evaluate or change it.
+/// User text on one line, with an apostrophe wherever a spreadsheet would otherwise evaluate or change it.
 pub fn text(value: &str) -> String {
     let value = value.replace(char::is_control, " ");
     if is_changed_on_import(value.trim()) {
-        return format!("\"'{value}\"");
+        return format!("'{value}");
     }
-    // Where the list separator is a semicolon, Excel starts a new cell after each one, even inside these quotes.
+    // Where the list separator is a semicolon, Excel starts a new cell after each one, even inside quotes.
     let guard = |part: &str| format!("{}{part}", if is_formula(part) { "'" } else { "" });
-    let parts: Vec<String> = value.split(';').map(guard).collect();
-    format!("\"{}\"", parts.join(";").replace('"', "\"\""))
+    value.split(';').map(guard).collect::<Vec<_>>().join(";")
 }
 
 /// Whether a formula prefix comes first, ignoring the characters that an importer may strip.
@@ -96,23 +108,40 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_field_is_quoted_if_any_spreadsheet_would_split_it() {
+        let mut writer = CsvWriter::new(&["a", "b", "c", "d"]).unwrap();
+        let header = writer.take_output().unwrap();
+        assert_eq!(header, "\u{feff}a,b,c,d\r\n".as_bytes());
+        let cells = [
+            Cell::text("달항아리, \"백자\""),
+            Cell::text("a;=1"),
+            Cell::Time { unix_ms: 1_999 },
+            Cell::amount(-5, "USD"),
+        ];
+        writer.write_row(&cells).unwrap();
+        assert_eq!(
+            String::from_utf8(writer.finish().unwrap()).unwrap(),
+            "\"달항아리, \"\"백자\"\"\",\"a;'=1\",1970-01-01T00:00:01Z,-0.05\r\n"
+        );
+    }
+
+    #[test]
     fn user_text_never_becomes_a_formula() {
         for (value, expected) in [
-            ("달항아리, \"백자\"", "\"달항아리, \"\"백자\"\"\""),
-            ("=1+1", "\"'=1+1\""),
-            ("+82 10", "\"'+82 10\""),
-            ("-2", "\"'-2\""),
-            ("@SUM(A1)", "\"'@SUM(A1)\""),
-            ("  =1", "\"'  =1\""),
-            ("\t=1", "\"' =1\""),
-            ("\r\n=1", "\"'  =1\""),
-            ("\u{3000}＝1", "\"'\u{3000}＝1\""),
-            ("\u{200b}＠a", "\"'\u{200b}＠a\""),
-            ("a;=1", "\"a;'=1\""),
-            ("a=1", "\"a=1\""),
-            ("06236", "\"'06236\""),
-            ("123456789012", "\"'123456789012\""),
-            ("94103", "\"94103\""),
+            ("=1+1", "'=1+1"),
+            ("+82 10", "'+82 10"),
+            ("-2", "'-2"),
+            ("@SUM(A1)", "'@SUM(A1)"),
+            ("  =1", "'  =1"),
+            ("\t=1", "' =1"),
+            ("\r\n=1", "'  =1"),
+            ("\u{3000}＝1", "'\u{3000}＝1"),
+            ("\u{200b}＠a", "'\u{200b}＠a"),
+            ("a;=1", "a;'=1"),
+            ("a=1", "a=1"),
+            ("06236", "'06236"),
+            ("123456789012", "'123456789012"),
+            ("94103", "94103"),
         ] {
             assert_eq!(text(value), expected, "{value:?}");
         }
@@ -123,11 +152,11 @@ mod tests {
         let converted = "2/14|3-12|1/2|3.12.2026|2026-03-12|2026. 3. 12.|12/2026|Mar 3|3-mar|SEPT2|3월 1일|12:30|5 PM|\
             12E3|1E5|1e-5|1.50|1,000|.5|50%|$5|(5)|1 1/2|１２３|TRUE| 007";
         for value in converted.split('|') {
-            assert_eq!(text(value), format!("\"'{value}\""));
+            assert_eq!(text(value), format!("'{value}"));
         }
         let kept = "010-1234-5678|02-1234-5678|415.555.0142|100-0001|94103-1234|101-1203|12B|Unit 2/14|Mary 2|0|";
         for value in kept.split('|') {
-            assert_eq!(text(value), format!("\"{value}\""));
+            assert_eq!(text(value), value);
         }
     }
 }

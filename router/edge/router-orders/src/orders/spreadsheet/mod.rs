@@ -59,6 +59,10 @@ impl Amount {
         let exponent = currency_exponent(currency);
         Amount { minor_units, exponent }
     }
+
+    fn major_units(&self) -> f64 {
+        self.minor_units as f64 / f64::from(10_u32.pow(self.exponent))
+    }
 }
 
 impl fmt::Display for Amount {
@@ -86,7 +90,7 @@ pub trait SheetWriter: Sized + Send + 'static {
     fn write_row(&mut self, cells: &[Cell]) -> io::Result<()>;
 
     /// The bytes produced since the last call.
-    fn take_output(&mut self) -> Vec<u8>;
+    fn take_output(&mut self) -> io::Result<Vec<u8>>;
 
     /// Ends the file and returns its remaining bytes.
     fn finish(self) -> io::Result<Vec<u8>>;

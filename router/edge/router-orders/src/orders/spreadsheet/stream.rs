@@ -71,7 +71,7 @@ impl<W: SheetWriter> Export<W> {
             if page.is_last {
                 return Ok((writer.finish()?, None));
             }
-            Ok((writer.take_output(), Some(writer)))
+            Ok((writer.take_output()?, Some(writer)))
         };
         let (bytes, writer) = erased::spawn_blocking(encode).await??;
         if writer.is_none() {
