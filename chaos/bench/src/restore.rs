@@ -17,7 +17,7 @@ use client::{Api, ApiOptions, Role, wire::NewAuction};
 use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stream};
 use harness::{backup_store::BackupStore, clock, cluster::Cluster, process::supervised_command};
 use serde_json::{Value, json};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -139,7 +139,7 @@ async fn measure(
     at_ms: u64,
 ) -> Result<[(&'static str, f64); 3]> {
     let (dir, mut cluster, _) = start_cluster_with_variables(None, options.shards, "", Vec::new()).await?;
-    let at = humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string();
+    let at = jiff::Timestamp::from_millisecond(at_ms.cast_signed())?.to_string();
     let mut command = supervised_command(cluster.binary());
     command.args(["admin", "--json", "--node", &cluster.grpc(1)?, "restore", "--all"]);
     // The end of the log has the largest size, which a smaller restore must not be charged with reading.

@@ -3,7 +3,7 @@
 mod chart;
 mod timeline;
 
-use chart::escape;
+use html_escape::encode_quoted_attribute as escape;
 use judge::{
     check::{CheckResult, NO_RESPONSE, Report, Status, Verdict},
     history::{History, Meta, Record},

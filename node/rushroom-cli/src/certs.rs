@@ -8,10 +8,10 @@
 
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
+use jiff::SignedDuration;
 use rushroom_tls::Identity;
 use rushroom_tls::issue::{create_ca, issue_certificate};
 use std::path::PathBuf;
-use time::Duration;
 
 #[derive(Subcommand, Debug, Clone)]
 pub(super) enum CertCommand {
@@ -64,7 +64,7 @@ struct SubjectArgs {
 pub(super) fn run(command: &CertCommand) -> Result<String> {
     match command {
         CertCommand::InitCa { out, days } => {
-            create_ca(out, Duration::days(i64::from(*days)))?;
+            create_ca(out, SignedDuration::from_hours(24 * i64::from(*days)))?;
             Ok(format!(
                 "{}: CA certificate, valid for {days} days; copy it to every node and set tls.ca\n\
                  {}: CA private key; it can impersonate any node, so keep it off the nodes\n",
@@ -86,7 +86,7 @@ pub(super) fn run(command: &CertCommand) -> Result<String> {
                 (_, _, Some(name)) => Identity::Auditor(name.clone()),
                 _ => bail!("pass one of --node, --operator and --auditor"),
             };
-            let (crt, key) = issue_certificate(ca, &subject, Duration::days(i64::from(*days)), out)?;
+            let (crt, key) = issue_certificate(ca, &subject, SignedDuration::from_hours(24 * i64::from(*days)), out)?;
             Ok(format!(
                 "{}: certificate for {subject}, valid for {days} days\n{}: private key\n",
                 crt.display(),

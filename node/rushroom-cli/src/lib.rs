@@ -331,11 +331,9 @@ fn read_config(settings: &ConfigArgs) -> Result<Result<config::Config, Vec<confi
     Ok(config::read(&sources))
 }
 
-/// Reads a UTF-8 file. The error for another encoding says how to fix it.
 fn read_text(path: &std::path::Path) -> Result<String> {
-    let context = || format!("reading {}", path.display());
-    let text = config::encoding::decode(std::fs::read(path).with_context(context)?);
-    text.map_err(anyhow::Error::msg).with_context(context)
+    let bytes = std::fs::read(path).with_context(|| format!("reading {}", path.display()))?;
+    String::from_utf8(bytes).with_context(|| format!("reading {}: save the file as UTF-8", path.display()))
 }
 
 /// Prints the final output of a command that has succeeded.

@@ -1,6 +1,6 @@
 //! `rushroom portone-test`: runs the payment flow against the operator's test channels. It needs no running node.
 
-use super::{ConfigArgs, load_config, print_stdout, runtime};
+use super::{ConfigArgs, admin::parse_duration, load_config, print_stdout, runtime};
 use anyhow::{Result, ensure};
 use clap::Args;
 use portone_client::sandbox::{self, Options, Progress};
@@ -15,7 +15,7 @@ pub(super) struct PortOneTestArgs {
     #[command(flatten)]
     settings: ConfigArgs,
     /// How long each step waits for you or for PortOne.
-    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = parse_duration)]
     timeout: Duration,
 }
 

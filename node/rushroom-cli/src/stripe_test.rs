@@ -1,6 +1,6 @@
 //! `rushroom stripe-test`: runs the payment flow against the operator's Stripe sandbox. It needs no running node.
 
-use super::{ConfigArgs, load_config, print_stdout, runtime};
+use super::{ConfigArgs, admin::parse_duration, load_config, print_stdout, runtime};
 use anyhow::Result;
 use clap::Args;
 use rushroom_app::stripe_settings;
@@ -21,7 +21,7 @@ pub(super) struct StripeTestArgs {
     #[arg(long, value_name = "ID", conflicts_with = "country")]
     account: Option<String>,
     /// How long each step waits for you or for Stripe.
-    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = parse_duration)]
     timeout: Duration,
 }
 

@@ -11,7 +11,6 @@
 mod address;
 mod announce;
 mod derived;
-pub mod encoding;
 mod keys;
 mod preflight;
 mod render;

@@ -5,7 +5,6 @@
 //! is enforced: `zone = 3` is not a string, and `"8080"` is not a number.
 
 use super::ConfigError;
-use super::encoding::paste_artifact;
 use super::keys::accepted_names;
 use super::resolve::{Setting, Source, variable};
 use super::service_links::is_service_link;
@@ -15,7 +14,7 @@ use toml::de::{DeTable, DeValue};
 
 /// The setting that `name` is a likely typo of. `spell` converts a key to the syntax of `name`.
 fn suggestion(name: &str, spell: fn(&str) -> String) -> Option<String> {
-    let candidates = accepted_names().map(|key| (edit_distance(&spell(key), name), key));
+    let candidates = accepted_names().map(|key| (strsim::levenshtein(&spell(key), name), key));
     let (distance, key) = candidates.min()?;
     (distance <= MAX_TYPO_DISTANCE).then(|| spell(key))
 }
@@ -45,21 +44,6 @@ fn sections() -> impl Iterator<Item = &'static str> {
 /// Maximum edit distance at which a name counts as a typo of a known key.
 const MAX_TYPO_DISTANCE: usize = 2;
 
-/// Levenshtein distance.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let b: Vec<char> = b.chars().collect();
-    let mut row: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.chars().enumerate() {
-        let mut corner = std::mem::replace(&mut row[0], i + 1);
-        for (j, y) in b.iter().enumerate() {
-            let change = corner + usize::from(x != *y);
-            corner = row[j + 1];
-            row[j + 1] = change.min(corner + 1).min(row[j] + 1);
-        }
-    }
-    row[b.len()]
-}
-
 /// A TOML file, flattened to dotted keys. An array of strings becomes one string with a line per element.
 #[derive(Debug)]
 pub struct TomlFile {
@@ -74,12 +58,18 @@ impl TomlFile {
             values: BTreeMap::new(),
             errors: Vec::new(),
         };
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let lines = LineIndex { name, text };
         let (table, errors) = DeTable::parse_recoverable(text);
         for error in errors {
-            let offset = error.span().map_or(0, |s| s.start);
-            let message = paste_artifact(lines.line(offset)).unwrap_or_else(|| error.message().to_owned());
+            // The error's own text would quote the line, which may hold a secret.
+            let (offset, mut message) = (error.span().map_or(0, |s| s.start), error.message().to_owned());
+            if let Some(c) = lines
+                .line(offset)
+                .chars()
+                .find(|c| !c.is_ascii() && !c.is_alphanumeric())
+            {
+                message += &format!(" (the line has the character U+{:04X})", u32::from(c));
+            }
             file.errors
                 .push(ConfigError::new("TOML", lines.origin(offset), message));
         }
@@ -266,12 +256,12 @@ mod tests {
     #[test]
     fn paste_artifacts_are_named_with_their_line() {
         for (text, origin, cause) in [
-            ("[node]\nid\u{a0}= 1\n", "file:2", "no-break space"),
-            ("[node]\nid =\u{a0}1\n", "file:2", "no-break space"),
-            ("[node]\n\u{feff}id = 1\n", "file:2", "byte order mark"),
-            ("[node]\nzone = \u{201c}a\u{201d}\n", "file:2", "smart quote"),
-            ("[node]\nzone = \"a\u{201d}\n", "file:2", "smart quote"),
-            ("```toml\n[node]\nid = 1\n```\n", "file:1", "Markdown code fence"),
+            ("[node]\nid\u{a0}= 1\n", "file:2", "U+00A0"),
+            ("[node]\nid =\u{a0}1\n", "file:2", "U+00A0"),
+            ("[node]\n\u{feff}id = 1\n", "file:2", "U+FEFF"),
+            ("[node]\nzone = \u{201c}a\u{201d}\n", "file:2", "U+201C"),
+            ("[node]\nzone = \"a\u{201d}\n", "file:2", "U+201D"),
+            ("```toml\n[node]\nid = 1\n```\n", "file:1", "expected `=`"),
         ] {
             let errors = TomlFile::parse("file", text).errors;
             let is_named = |error: &ConfigError| error.origin == origin && error.message.contains(cause);
@@ -284,22 +274,5 @@ mod tests {
         let file = TomlFile::parse("file", "\u{feff}[node]\r\nid = 1\r\n");
         assert!(file.errors.is_empty(), "{:?}", file.errors);
         assert_eq!(file.get("node.id").map(|setting| setting.text).as_deref(), Some("1"));
-    }
-
-    #[test]
-    fn edit_distance_counts_insertions_deletions_and_substitutions() {
-        for (a, b, distance) in [
-            ("", "", 0),
-            ("node.id", "node.id", 0),
-            ("node.id", "noed.id", 2),
-            ("a", "", 1),
-            ("zone", "zon", 1),
-        ] {
-            assert_eq!(
-                (edit_distance(a, b), edit_distance(b, a)),
-                (distance, distance),
-                "{a} {b}"
-            );
-        }
     }
 }

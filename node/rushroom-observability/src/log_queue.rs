@@ -17,7 +17,7 @@ use std::backtrace::{Backtrace, BacktraceStatus};
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 const CAPACITY_BYTES: usize = 4 << 20;
 /// Further space that only panics and the exit error may use.
@@ -198,7 +198,8 @@ impl<W: Write> LineOutput<W> {
 /// Formatted here, because a `tracing` event could be filtered out or dropped, and would not mark the gap.
 fn drop_notice(lines: u64, format: LogFormat) -> String {
     const MESSAGE: &str = "dropped log lines because stderr did not accept them";
-    let timestamp = humantime::format_rfc3339_micros(UNIX_EPOCH + unix_time()).to_string();
+    let now = jiff::Timestamp::UNIX_EPOCH.checked_add(unix_time());
+    let timestamp = format!("{:.6}", now.unwrap_or_default());
     let target = module_path!();
     match format {
         LogFormat::Text => format!("{timestamp}  WARN {target}: {MESSAGE} lines={lines}\n"),

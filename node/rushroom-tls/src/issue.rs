@@ -6,18 +6,19 @@
 use super::files::{bytes, certificates, private_key, write_atomically};
 use super::identity::Identity;
 use anyhow::{Context as _, Result, ensure};
+use jiff::{SignedDuration, Timestamp};
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, CertificateSigningRequestParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
 };
 use std::path::{Path, PathBuf};
-use time::{Duration, OffsetDateTime};
+use std::time::SystemTime;
 
 /// Certificates are backdated by this much, to tolerate clock skew.
-const SKEW: Duration = Duration::minutes(10);
+const SKEW: SignedDuration = SignedDuration::from_mins(10);
 
 /// Creates a CA in `out`. Fails if one exists there.
-pub fn create_ca(out: &Path, validity: Duration) -> Result<()> {
+pub fn create_ca(out: &Path, validity: SignedDuration) -> Result<()> {
     let (crt, key) = (out.join("ca.crt"), out.join("ca.key"));
     for path in [&crt, &key] {
         ensure!(
@@ -46,7 +47,7 @@ pub enum Subject {
 }
 
 impl Subject {
-    fn params(&self, validity: Duration) -> Result<CertificateParams> {
+    fn params(&self, validity: SignedDuration) -> Result<CertificateParams> {
         use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
         let mut params = params_valid_for(validity)?;
         params.use_authority_key_identifier_extension = true;
@@ -86,20 +87,25 @@ pub fn certificate_paths(subject: &Identity, out: &Path) -> (PathBuf, PathBuf) {
 }
 
 /// Issues a certificate for `subject` from the CA in `ca`. Returns the paths of the certificate and its key.
-pub fn issue_certificate(ca: &Path, subject: &Identity, validity: Duration, out: &Path) -> Result<(PathBuf, PathBuf)> {
+pub fn issue_certificate(
+    ca: &Path,
+    subject: &Identity,
+    validity: SignedDuration,
+    out: &Path,
+) -> Result<(PathBuf, PathBuf)> {
     let paths = certificate_paths(subject, out);
     write_new_pair(ca, &Subject::Cluster(subject.clone()).params(validity)?, out, &paths)?;
     Ok(paths)
 }
 
 /// Issues `https.crt` and `https.key` for these DNS names and IP addresses.
-pub fn issue_https_certificate(ca: &Path, hosts: Vec<String>, validity: Duration, out: &Path) -> Result<()> {
+pub fn issue_https_certificate(ca: &Path, hosts: Vec<String>, validity: SignedDuration, out: &Path) -> Result<()> {
     let paths = (out.join("https.crt"), out.join("https.key"));
     write_new_pair(ca, &Subject::Https(hosts).params(validity)?, out, &paths)
 }
 
 /// Issues a certificate for the public key in a PKCS #10 request. Ignores the names and extensions that it asks for.
-pub fn sign_request(ca: &Path, subject: &Subject, validity: Duration, request: &[u8]) -> Result<Certificate> {
+pub fn sign_request(ca: &Path, subject: &Subject, validity: SignedDuration, request: &[u8]) -> Result<Certificate> {
     let request = CertificateSigningRequestParams::from_der(&request.into()).context("reading the signing request")?;
     sign(ca, &subject.params(validity)?, &request.public_key)
 }
@@ -125,12 +131,13 @@ fn sign(ca: &Path, params: &CertificateParams, key: &impl PublicKeyData) -> Resu
     params.signed_by(key, &issuer).context("signing")
 }
 
-fn params_valid_for(validity: Duration) -> Result<CertificateParams> {
+fn params_valid_for(validity: SignedDuration) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(Vec::<String>::new())?;
-    let now = OffsetDateTime::now_utc();
-    (params.not_before, params.not_after) = (now - SKEW, now + validity);
-    // Keep `not_before` earlier than `not_after` when `lasts` is negative, as in tests of expired certificates.
-    params.not_before = params.not_before.min(params.not_after - SKEW);
+    let now = Timestamp::now();
+    let not_after = now.checked_add(validity).context("the validity period is too long")?;
+    // `not_before` is earlier than `not_after` also when `validity` is negative, as in tests of expired certificates.
+    params.not_before = SystemTime::try_from(now.min(not_after) - SKEW)?.into();
+    params.not_after = SystemTime::try_from(not_after)?.into();
     Ok(params)
 }
 

@@ -95,8 +95,8 @@ impl LoadedCerts {
 
     /// The certificate's expiry date, for logs.
     pub(super) fn expiry_date(&self) -> String {
-        time::OffsetDateTime::from_unix_timestamp(self.not_after)
-            .map_or_else(|_| self.not_after.to_string(), |at| at.date().to_string())
+        jiff::Timestamp::from_second(self.not_after)
+            .map_or_else(|_| self.not_after.to_string(), |at| at.strftime("%Y-%m-%d").to_string())
     }
 }
 

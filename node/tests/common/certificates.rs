@@ -1,11 +1,12 @@
 //! Certificates with a short validity. The CLI counts only in days.
 
-use std::path::Path;
+use jiff::{SignedDuration, Timestamp};
+use std::{path::Path, time::SystemTime};
 use x509_parser::extensions::GeneralName;
 
 /// Replaces the certificate `cert` with one for the same key and DNS names that expires after `validity`, which may be
 /// negative. `ca` is the directory of the issuer.
-pub(crate) fn shorten(ca: &Path, cert: &Path, validity: time::Duration) {
+pub(crate) fn shorten(ca: &Path, cert: &Path, validity: SignedDuration) {
     let read = |path: &Path| std::fs::read_to_string(path).unwrap();
     let (_, pem) = x509_parser::pem::parse_x509_pem(read(cert).as_bytes()).unwrap();
     let current = pem.parse_x509().unwrap();
@@ -17,7 +18,7 @@ pub(crate) fn shorten(ca: &Path, cert: &Path, validity: time::Duration) {
     };
     let mut params = rcgen::CertificateParams::default();
     params.subject_alt_names = names.iter().filter_map(copy_name).collect();
-    params.not_after = time::OffsetDateTime::now_utc() + validity;
+    params.not_after = SystemTime::try_from(Timestamp::now() + validity).unwrap().into();
     let ca_key = rcgen::KeyPair::from_pem(&read(&ca.join("ca.key"))).unwrap();
     let issuer = rcgen::Issuer::from_ca_cert_pem(&read(&ca.join("ca.crt")), ca_key).unwrap();
     let key = rcgen::KeyPair::from_pem(&read(&cert.with_extension("key"))).unwrap();

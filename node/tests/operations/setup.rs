@@ -215,7 +215,7 @@ fn renew_online(dir: &Path, a: RunningNode, b: &RunningNode) {
         shorten(
             &dir.join("c/ca"),
             &dir.join("c").join(cert),
-            time::Duration::seconds(seconds),
+            jiff::SignedDuration::from_secs(seconds),
         );
     }
     wait_for_reloads(2);

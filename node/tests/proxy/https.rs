@@ -149,7 +149,7 @@ async fn sighup_loads_a_chain_saved_on_windows_and_its_expiry_is_reported() {
     let root = rcgen::CertifiedIssuer::self_signed(authority("root"), key()).unwrap();
     let intermediate = rcgen::CertifiedIssuer::signed_by(authority("intermediate"), key(), &root).unwrap();
     let (mut leaf, leaf_key) = (params("127.0.0.1"), key());
-    leaf.not_after = time::OffsetDateTime::now_utc() + time::Duration::hours(108);
+    leaf.not_after = (std::time::SystemTime::now() + std::time::Duration::from_hours(108)).into();
     let leaf = leaf.signed_by(&leaf_key, &intermediate).unwrap();
     let saved = |pem: String| format!("\u{feff}{}", pem.trim_end().replace('\n', "\r\n"));
 

@@ -7,11 +7,11 @@ use client::Session;
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::Value;
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 use testkit::polling::{Poller, retry};
 
 fn rfc3339(ms: u64) -> String {
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms)).to_string()
+    jiff::Timestamp::from_millisecond(ms.cast_signed()).unwrap().to_string()
 }
 
 /// A moment that no earlier request is after, and no later one before, although the nodes' clocks may differ slightly.

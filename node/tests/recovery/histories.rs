@@ -5,7 +5,6 @@ use client::{Session, wire::NewAuction};
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::path::Path;
-use std::time::SystemTime;
 use testkit::polling::wait_for;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -175,7 +174,7 @@ async fn sales_after_a_corrected_clock_error_are_restored() {
     let (traders, node) = (Traders::new(&cluster).await, &cluster.nodes[0]);
     traders.sell(&cluster, "before", 2).await;
     let old = wait_until_backed_up(node, 0).await;
-    let earlier = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
+    let earlier = format!("{:.3}", jiff::Timestamp::now());
 
     set_clock("+9h\n");
     // The second wait leaves time for the snapshots that have fallen due.

@@ -8,7 +8,6 @@ use crate::common::{
 };
 use serde_json::{Value, json};
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
 use testkit::polling::{Poller, retry};
 
 const DIRECTORY: &str = "/api/v1/admin/users?q=alice";
@@ -88,8 +87,8 @@ async fn a_restore_keeps_later_revocations_and_pauses_auctions() {
     assert_eq!(run_admin(node, &["token", "revoke", "leaked"]).0, 0);
     admin_json(node, &["backup", "--to", url, "--all"]);
 
-    let at = UNIX_EPOCH + Duration::from_millis(first["at_ms"].as_u64().unwrap());
-    let at = humantime::format_rfc3339_millis(at).to_string();
+    let at = jiff::Timestamp::from_millisecond(first["at_ms"].as_i64().unwrap());
+    let at = at.unwrap().to_string();
     let restore = [
         "restore", "--from", url, "--all", "--at", &at, "--pause", "--force", "a drill",
     ];

@@ -260,7 +260,11 @@ async fn a_node_becomes_unready_when_its_certificate_expires() {
     create_certificates(dir.path());
     let mut cluster = Cluster::start(&settings(d)).await;
     cluster.kill(&[0]);
-    shorten(dir.path(), &dir.path().join("node-1.crt"), time::Duration::seconds(12));
+    shorten(
+        dir.path(),
+        &dir.path().join("node-1.crt"),
+        jiff::SignedDuration::from_secs(12),
+    );
     cluster.start_all().await;
 
     wait_for_readyz(&cluster.nodes[0], 503, "check the network and the certificates").await;

@@ -15,6 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use router_core::http::{
+    cookies::request_cookies,
     extract,
     problem::{EdgeCode, Problem},
 };
@@ -25,7 +26,7 @@ use tower::ServiceExt as _;
 
 /// Marks a page that an overloaded node has admitted, so that the rest of its load is not wasted (as in DAGOR, Zhou et
 /// al., SoCC 2018). It needs no signature, because anybody can get the same priority by asking for an order.
-const ADMITTED_COOKIE: &str = "rushroom-admitted=1";
+const ADMITTED_COOKIE: (&str, &str) = ("rushroom-admitted", "1");
 const SET_ADMITTED_COOKIE: &str = "rushroom-admitted=1; Max-Age=20; Path=/; HttpOnly; SameSite=Lax";
 
 /// Puts admission control in front of `routes`. As a layer it would run after routing, which clones every middleware.
@@ -76,13 +77,7 @@ async fn admit(state: &AppState, routes: Router, mut request: Request) -> Respon
 
 /// A page load waits once, at its first request, and its further reads then go ahead of other pages'.
 fn class_in_page_load(class: Class, request: &Request) -> Class {
-    let is_admitted = || {
-        let lines = request.headers().get_all(header::COOKIE).into_iter();
-        let mut cookies = lines
-            .filter_map(|line| line.to_str().ok())
-            .flat_map(|line| line.split(';'));
-        cookies.any(|cookie| cookie.trim() == ADMITTED_COOKIE)
-    };
+    let is_admitted = || request_cookies(request.headers()).any(|cookie| cookie == ADMITTED_COOKIE);
     let path = request.uri().path();
     match class {
         // Not video, whose requests go on after the load.

@@ -4,7 +4,7 @@ use crate::hls::resource::{DIRECTORY, Resource};
 use crate::hls::window::{LISTED_SEGMENTS, Segment, Window};
 use crate::hls::{MS, slate};
 use std::fmt::{self, Display, Formatter};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Parts are listed for this many target durations.
 const PARTS_LISTED_TARGETS: u64 = 3;
@@ -148,8 +148,7 @@ fn seconds(duration: u64) -> String {
 
 /// Formats Unix time as in RFC 3339.
 pub(super) fn date_time(unix_ms: u64) -> String {
-    // The time can come from another node's checkpoint, and the formatter fails after the year 9999.
-    const UNIX_MS_MAX: u64 = 253_402_300_799_999;
-    let time = UNIX_EPOCH + Duration::from_millis(unix_ms.min(UNIX_MS_MAX));
-    humantime::format_rfc3339_millis(time).to_string()
+    // The time can come from another node's checkpoint, and RFC 3339 ends with the year 9999.
+    let epoch = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+    format!("{:.3}Z", epoch.saturating_add(Duration::from_millis(unix_ms)))
 }

@@ -16,7 +16,6 @@ use crate::record::stall::{Stall, StallDetector};
 use forward::Codec;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 /// The most frames that a B-frame can overtake, which is the size of H.264's decoded picture buffer.
 const REORDER_MAX: usize = 16;
@@ -80,13 +79,7 @@ pub struct Segment {
 
 /// SHA-256 in hex.
 pub fn sha256(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes)
-        .as_ref()
-        .iter()
-        .fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        })
+    hex::encode(digest(&SHA256, bytes))
 }
 
 /// Appends a sample without a duration. RTP carries no decode times, so the presentation times in ascending order serve

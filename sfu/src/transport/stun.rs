@@ -4,6 +4,7 @@
 //! requests and responds immediately, which keeps joins fast. It sends requests of its own only for `path_validation`.
 
 use super::IceCredentials;
+use crc::{CRC_32_ISO_HDLC, Crc};
 use ring::hmac;
 use std::net::{IpAddr, SocketAddr};
 
@@ -20,6 +21,7 @@ const FINGERPRINT: u16 = 0x8028;
 const ICE_CONTROLLED: u16 = 0x8029;
 /// HMAC-SHA1 length.
 const MAC_LEN: usize = 20;
+static CRC_32: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
 
 /// A binding request that borrows from its datagram.
 #[derive(Debug, PartialEq, Eq)]
@@ -176,7 +178,7 @@ fn sign(out: &mut Vec<u8>, password: &str) {
     let mac = hmac::sign(&key, &signed_part(out, out.len()));
     attribute(out, MESSAGE_INTEGRITY, mac.as_ref());
     set_length(out, 8);
-    let crc = crc32(out) ^ 0x5354_554e;
+    let crc = CRC_32.checksum(out) ^ 0x5354_554e;
     attribute(out, FINGERPRINT, &crc.to_be_bytes());
 }
 
@@ -199,22 +201,6 @@ fn signed_part(bytes: &[u8], integrity_at: usize) -> Vec<u8> {
     let mut signed = bytes[..integrity_at].to_vec();
     set_length(&mut signed, 4 + MAC_LEN);
     signed
-}
-
-/// Bitwise CRC-32 (ISO-HDLC). STUN traffic is too light to justify a lookup table.
-fn crc32(bytes: &[u8]) -> u32 {
-    let mut crc = u32::MAX;
-    for byte in bytes {
-        crc ^= u32::from(*byte);
-        for _ in 0..8 {
-            crc = if crc & 1 != 0 {
-                (crc >> 1) ^ 0xedb8_8320
-            } else {
-                crc >> 1
-            };
-        }
-    }
-    !crc
 }
 
 #[cfg(test)]
@@ -248,7 +234,7 @@ mod tests {
 
     #[test]
     fn fingerprint_matches_rfc_5769() {
-        assert_eq!(crc32(&SAMPLE[..100]) ^ 0x5354_554e, 0xe57a_3bcf);
+        assert_eq!(CRC_32.checksum(&SAMPLE[..100]) ^ 0x5354_554e, 0xe57a_3bcf);
     }
 
     #[test]

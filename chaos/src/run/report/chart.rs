@@ -1,6 +1,7 @@
 //! Draws a timeline as one SVG image, with panels that share the time axis.
 
 use super::timeline::{Bucket, Timeline};
+use html_escape::encode_quoted_attribute as escape;
 use std::{collections::BTreeSet, fmt::Write as _};
 
 const WIDTH: f64 = 1200.0;
@@ -15,11 +16,6 @@ const COLORS: [&str; 8] = [
 
 /// A line of a plot: its name, and its value in a bucket.
 type Series<'a> = (&'a str, &'a dyn Fn(&Bucket) -> Option<f64>);
-
-pub(super) fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
-    text.replace('\'', "&#39;").replace('"', "&quot;")
-}
 
 pub(super) fn svg(timeline: &Timeline) -> String {
     let mut chart = Chart {

@@ -28,3 +28,4 @@ mod webhooks;
 pub(crate) use args::AdminArgs;
 pub(crate) use output::{print_json, table};
 pub(crate) use run::run;
+pub(crate) use timestamps::{format_time_to_second, parse_duration};

@@ -2,38 +2,26 @@
 
 use crate::print_stdout;
 use anyhow::Result;
+use comfy_table::{CellAlignment, Table, presets};
 use router::ports::admin_api as api;
 use rushroom_admin::rejection::Rejection;
 use serde::Serialize;
-use std::fmt::Write as _;
 use std::process::ExitCode;
 
 /// Renders a table with a header row. Columns fit their content, and numeric columns are right-aligned.
 pub(crate) fn table(head: &[&str], rows: &[Vec<String>]) -> String {
-    let width = |i: usize| {
-        let cells = rows
-            .iter()
-            .filter_map(|row| row.get(i))
-            .map(|cell| cell.chars().count());
-        cells.chain([head[i].len()]).max().unwrap_or(0)
-    };
-    let right = |i: usize| !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell)));
-    let mut out = String::new();
-    let heads: Vec<String> = head.iter().map(|word| word.to_uppercase()).collect();
-    for row in std::iter::once(&heads).chain(rows) {
-        let mut line = String::new();
-        for (i, cell) in row.iter().enumerate().take(head.len()) {
-            let pad = " ".repeat(width(i).saturating_sub(cell.chars().count()));
-            let (before, after) = if right(i) {
-                (pad.as_str(), "")
-            } else {
-                ("", pad.as_str())
-            };
-            let _ = write!(line, "{before}{cell}{after}  ");
+    let mut table = Table::new();
+    table
+        .load_style(presets::NOTHING)
+        .set_header(head.iter().map(|word| word.to_uppercase()))
+        .add_rows(rows);
+    for (i, column) in table.column_iter_mut().enumerate() {
+        column.set_padding((0, 2));
+        if !rows.is_empty() && rows.iter().all(|row| row.get(i).is_some_and(|cell| is_numeric(cell))) {
+            column.set_cell_alignment(CellAlignment::Right);
         }
-        let _ = writeln!(out, "{}", line.trim_end());
     }
-    out
+    table.trim_fmt() + "\n"
 }
 
 fn is_numeric(cell: &str) -> bool {
@@ -77,5 +65,11 @@ mod tests {
             table(&["shard", "zone"], &rows),
             "SHARD  ZONE\n    7  seoul\n  128  b\n"
         );
+    }
+
+    #[test]
+    fn hangul_takes_two_columns_of_the_terminal() {
+        let rows = [vec!["김민지".into(), "a".into()], vec!["Ann".into(), "b".into()]];
+        assert_eq!(table(&["name", "zone"], &rows), "NAME    ZONE\n김민지  a\nAnn     b\n");
     }
 }

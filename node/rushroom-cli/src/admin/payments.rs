@@ -1,6 +1,7 @@
 //! `rushroom admin payments`: compares the orders with the card processor.
 
 use super::client::{NodeClient, RequestError};
+use super::timestamps::{format_time_to_second, parse_duration, parse_time};
 use crate::{print_stderr, print_stdout, write_stdout};
 use anyhow::Result;
 use clap::Subcommand;
@@ -9,7 +10,7 @@ use rushroom_admin::rejection::RejectionCode;
 use rushroom_storage::wall_clock::wall_ms;
 use serde_json::{Value, json};
 use std::process::ExitCode;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Exit code of a reconciliation that finished and found a difference.
 const EXIT_DIFFERENCES: u8 = 5;
@@ -32,13 +33,11 @@ pub(crate) enum PaymentsCommand {
 
 /// Converts an age, a date or a time to Unix milliseconds.
 fn parse_since(text: &str, now_ms: u64) -> Result<u64, String> {
-    let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    if let Ok(age) = humantime::parse_duration(text) {
-        return Ok(now_ms.saturating_sub(millis(age)));
+    if let Ok(age) = parse_duration(text) {
+        return Ok(now_ms.saturating_sub(u64::try_from(age.as_millis()).unwrap_or(u64::MAX)));
     }
-    let time = humantime::parse_rfc3339(text).or_else(|_| humantime::parse_rfc3339(&format!("{text}T00:00:00Z")));
-    let time = time.map_err(|_| "expected an age (30d), a date (2026-01-31) or a time (2026-01-31T09:00:00Z)")?;
-    match millis(time.duration_since(UNIX_EPOCH).unwrap_or_default()) {
+    let time = parse_time(text).or_else(|_| parse_time(&format!("{text}T00:00:00Z")));
+    match time.map_err(|_| "expected an age (30d), a date (2026-01-31) or a time (2026-01-31T09:00:00Z)")? {
         since_ms if since_ms > now_ms => Err("this is in the future, so no charge would be compared".into()),
         since_ms => Ok(since_ms),
     }
@@ -151,10 +150,6 @@ pub(super) async fn run(client: &NodeClient, command: &PaymentsCommand, as_json:
     })
 }
 
-fn rfc3339(unix_ms: u64) -> String {
-    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(unix_ms)).to_string()
-}
-
 /// Reconciles the charges since shortly before the restore point, and reports on stderr. The cluster's jobs adopt the
 /// charges that match an order, with or without this command, which only waits for them.
 pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> Result<Value> {
@@ -175,7 +170,7 @@ pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> R
             Err(RequestError::Rejected(why)) if RejectionCode::NoCardProcessor.matches(&why) => {
                 print_stderr(&format!(
                     "payments: there is no card processor; direct payments reported after {} must be confirmed again",
-                    rfc3339(restored_to_ms)
+                    format_time_to_second(restored_to_ms)
                 ));
                 return Ok(json!({"status": "no_card_processor"}));
             }
@@ -191,8 +186,12 @@ pub(crate) async fn after_restore(client: &NodeClient, restored_to_ms: u64) -> R
             break;
         }
     }
-    let (since, charges, adopted, differences) =
-        (rfc3339(since_ms), totals.charges, totals.adopted, totals.differences);
+    let (since, charges, adopted, differences) = (
+        format_time_to_second(since_ms),
+        totals.charges,
+        totals.adopted,
+        totals.differences,
+    );
     print_stderr(&format!(
         "payments: {charges} charges since {since}, {adopted} adopted by their orders, {differences} differences"
     ));

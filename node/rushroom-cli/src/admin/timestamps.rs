@@ -1,20 +1,34 @@
-//! Parses and formats times: RFC 3339, and relative to now.
+//! Parses and formats times and durations.
 
-use std::time::{Duration, UNIX_EPOCH};
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
+use jiff::{Span, Timestamp, tz::Offset};
+use std::time::Duration;
 
 /// Converts an RFC 3339 time to Unix milliseconds.
 pub(super) fn parse_time(text: &str) -> Result<u64, String> {
-    let time = OffsetDateTime::parse(text, &Rfc3339).ok();
-    let ms = time.and_then(|time| u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok());
+    let time = text.parse::<Timestamp>().ok();
+    let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
     ms.ok_or_else(|| "expected a time with a zone, such as 2026-01-31T09:00:00Z or 2026-01-31T18:00:00+09:00".into())
+}
+
+/// Parses a duration such as `15m` or `90d`. Months and years count from today.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, jiff::Error> {
+    let today = Offset::UTC.to_datetime(Timestamp::now()).date();
+    text.parse::<Span>()?.to_duration(today)?.try_into()
+}
+
+fn timestamp(ms: u64) -> Timestamp {
+    let time = Timestamp::UNIX_EPOCH.checked_add(Duration::from_millis(ms));
+    time.unwrap_or(Timestamp::MAX)
 }
 
 /// The inverse of `parse_time`.
 pub(super) fn format_time(ms: u64) -> String {
-    /// The last millisecond of the year 9999, which RFC 3339 ends with.
-    const MAX_MS: u64 = 253_402_300_799_999;
-    humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(ms.min(MAX_MS))).to_string()
+    format!("{:.3}", timestamp(ms))
+}
+
+/// Like `format_time`, without the fraction of a second.
+pub(crate) fn format_time_to_second(ms: u64) -> String {
+    format!("{:.0}", timestamp(ms))
 }
 
 /// Formats `then_ms` relative to `now_ms`, such as "2 min ago".
@@ -39,6 +53,21 @@ mod tests {
         for text in ["2026-01-31T09:00:00", "2026-01-31", "1969-12-31T23:59:59Z", "yesterday"] {
             assert!(parse_time(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn times_have_a_fixed_width() {
+        assert_eq!(format_time(1_769_850_000_000), "2026-01-31T09:00:00.000Z");
+        assert_eq!(format_time_to_second(1_769_850_000_999), "2026-01-31T09:00:00Z");
+    }
+
+    #[test]
+    fn a_duration_needs_a_unit() {
+        let seconds = |text| parse_duration(text).ok().map(|duration| duration.as_secs());
+        let valid = ["1s", "15m", "1h30m", "1h 30min", "90d", "2weeks"].map(seconds);
+        assert_eq!(valid, [1, 900, 5_400, 5_400, 7_776_000, 1_209_600].map(Some));
+        assert!(seconds("1y").is_some_and(|year| (365..=366).contains(&(year / 86_400))));
+        assert_eq!(["7", "-1d", "6M", ""].map(seconds), [None; 4]);
     }
 
     #[test]

@@ -1,17 +1,15 @@
 //! Formats bank files for the terminal.
 
-use crate::admin::table;
+use crate::admin::{format_time_to_second, table};
 use client::api::bank::{BankFile, BankFilePage, BankFileSummary, BankImportReport};
-use std::time::{Duration, UNIX_EPOCH};
 
 const AMOUNT: &str = "minor units";
 
 fn summaries(files: &[BankFileSummary]) -> String {
     let rows = files.iter().map(|file| {
-        let created = UNIX_EPOCH + Duration::from_millis(file.created_ms);
         vec![
             file.id.clone(),
-            humantime::format_rfc3339_seconds(created).to_string(),
+            format_time_to_second(file.created_ms),
             file.status.clone(),
             file.currency.clone(),
             file.amount.to_string(),

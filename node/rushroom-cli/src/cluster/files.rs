@@ -2,6 +2,7 @@
 
 use super::inventory::{Host, Https, Inventory};
 use anyhow::{Context as _, Result, ensure};
+use jiff::SignedDuration;
 use rushroom_config as config;
 use rushroom_tls::Identity;
 use rushroom_tls::issue::{certificate_paths, create_ca, issue_certificate, issue_https_certificate};
@@ -9,12 +10,11 @@ use rushroom_tls::write_atomically;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use time::Duration;
 
 const INVENTORY: &str = "cluster.toml";
 const SECRET: &str = "cluster.secret";
 const HTTPS_FILES: [&str; 2] = ["https.crt", "https.key"];
-const CA_VALIDITY: Duration = Duration::days(3650);
+const CA_VALIDITY: SignedDuration = SignedDuration::from_hours(24 * 3650);
 
 pub(super) fn host_dir(dir: &Path, host: &Host) -> PathBuf {
     dir.join("hosts").join(&host.name)

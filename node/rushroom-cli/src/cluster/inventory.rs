@@ -211,8 +211,8 @@ impl Inventory {
     }
 
     /// The validity period of new certificates.
-    pub(super) fn validity(&self) -> time::Duration {
-        time::Duration::days(self.days.into())
+    pub(super) fn validity(&self) -> jiff::SignedDuration {
+        jiff::SignedDuration::from_hours(24 * i64::from(self.days))
     }
 
     /// The DNS names and IP addresses in the HTTPS certificate that the cluster's CA issues to `host`.

@@ -40,7 +40,7 @@ pub(super) struct RenewArgs {
     #[arg(long)]
     online: bool,
     /// With --online: how near to expiry a certificate must be, such as 30d. The default is a third of its validity.
-    #[arg(long, value_name = "DURATION", requires = "online", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", requires = "online", value_parser = crate::admin::parse_duration)]
     within: Option<Duration>,
     #[command(flatten)]
     dir: DirArg,

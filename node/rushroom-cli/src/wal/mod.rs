@@ -12,7 +12,7 @@
 //!
 //! Bidders' data is never printed. There is no repair command: a corrupt replica is rebuilt from the other replicas.
 
-use crate::{print_stderr, write_stdout};
+use crate::{admin::table, print_stderr, write_stdout};
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use raft_store::storage::wal::{
@@ -224,7 +224,7 @@ fn segments(report: &WalReport) -> String {
         "SHARDS",
         "NEEDED BY",
     ];
-    table(&head, report.segments.iter().map(row).collect())
+    table(&head, &report.segments.iter().map(row).collect::<Vec<_>>())
 }
 
 fn shards(report: &WalReport) -> String {
@@ -261,7 +261,7 @@ fn shards(report: &WalReport) -> String {
         "COMMITTED",
         "STATE",
     ];
-    table(&head, report.shards.iter().map(row).collect())
+    table(&head, &report.shards.iter().map(row).collect::<Vec<_>>())
 }
 
 /// The output of `verify`: one line per problem, then the verdict.
@@ -334,27 +334,6 @@ fn as_json(report: &WalReport, verdict: Option<WalVerdict>) -> Value {
         "shards": report.shards.iter().map(shard).collect::<Vec<_>>(),
         "lost": lost.collect::<Vec<_>>(),
     })
-}
-
-/// Renders a table with left-aligned columns.
-fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
-    let width = |i: usize| {
-        let cells = rows
-            .iter()
-            .filter_map(|row| row.get(i))
-            .map(|cell| cell.chars().count());
-        cells.chain([head[i].len()]).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..head.len()).map(width).collect();
-    let line = |cells: &[String]| {
-        let padded = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}"));
-        let line = padded.collect::<Vec<_>>().join("  ");
-        format!("{}\n", line.trim_end())
-    };
-    let head: Vec<String> = head.iter().map(|&cell| cell.to_owned()).collect();
-    std::iter::once(line(&head))
-        .chain(rows.iter().map(|row| line(row)))
-        .collect()
 }
 
 fn shard_list(shards: &[u32]) -> String {

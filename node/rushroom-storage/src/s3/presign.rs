@@ -9,6 +9,7 @@ use object_store::aws::{AwsCredential, AwsCredentialProvider};
 use object_store::path::Path;
 use object_store::signer::{Method, Signer, Url};
 use object_store::{Error, Result};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use ring::{digest, hmac};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,11 +75,8 @@ fn hmac_sha256(key: &[u8], message: &str) -> Vec<u8> {
 
 /// Escapes all but the unreserved characters of RFC 3986.
 fn uri_encode(text: &str) -> String {
-    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encode).collect()
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

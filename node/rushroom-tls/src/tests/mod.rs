@@ -5,6 +5,7 @@ use super::issue::{Subject, create_ca, issue_certificate, issue_https_certificat
 use super::load::{LoadedCerts, TlsFiles};
 use super::{AuthzLayer, HttpsCertificate, Identity, Incoming, PairFiles, Tls};
 use arc_swap::ArcSwap;
+use jiff::SignedDuration;
 use placement::NodeId;
 use proto::cluster::v1::cluster_client::ClusterClient;
 use proto::cluster::v1::cluster_server::ClusterServer;
@@ -18,12 +19,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use testkit::timing;
-use time::Duration;
 use tokio::net::TcpListener;
 use tonic::Status;
 use tonic::transport::Endpoint;
 
-const DAYS: Duration = Duration::days(30);
+const DAYS: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A temporary directory with two CAs, `ca` and `other`, and the certificates that they issue.
 struct TestPki {
@@ -45,7 +45,7 @@ impl TestPki {
     }
 
     /// Issues a certificate into the subdirectory `out`, and returns the paths of the certificate and key.
-    fn issue(&self, ca: &str, subject: &Identity, validity: Duration, out: &str) -> (PathBuf, PathBuf) {
+    fn issue(&self, ca: &str, subject: &Identity, validity: SignedDuration, out: &str) -> (PathBuf, PathBuf) {
         issue_certificate(&self.path(ca), subject, validity, &self.path(out)).unwrap()
     }
 
@@ -56,7 +56,7 @@ impl TestPki {
     }
 
     /// A client that skips the load-time validation, so that it can present an invalid certificate.
-    fn forged(&self, ca: &str, subject: &Identity, validity: Duration) -> Tls {
+    fn forged(&self, ca: &str, subject: &Identity, validity: SignedDuration) -> Tls {
         let (cert, key) = self.issue(ca, subject, validity, "forged");
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
@@ -189,7 +189,7 @@ async fn only_certificates_from_the_ca_are_accepted_and_rejections_have_codes() 
     check("no certificate", Some(pki.anonymous()), Some(2), "tls_no_certificate").await;
     let forged = pki.forged("other", &one, DAYS);
     check("issued by another CA", Some(forged), Some(2), "tls_unknown_ca").await;
-    let over = pki.forged("ca", &one, Duration::seconds(-5));
+    let over = pki.forged("ca", &one, SignedDuration::from_secs(-5));
     check("an expired one", Some(over), Some(2), "tls_expired").await;
     // The client verifies the server's certificate too.
     let (cert, key) = pki.issue("other", &one, DAYS, "stranger");
@@ -261,7 +261,7 @@ async fn a_connection_closes_when_either_certificate_expires() {
     let pki = TestPki::new();
     let (one, two) = (Identity::Node(1), Identity::Node(2));
     let short = |subject: &Identity| {
-        let lifetime = Duration::milliseconds(timing::window_ms(3_000).cast_signed());
+        let lifetime = SignedDuration::from_millis(timing::window_ms(3_000).cast_signed());
         let (cert, key) = pki.issue("ca", subject, lifetime, "short");
         Tls::open(pki.path("ca/ca.crt"), cert, key, None).unwrap()
     };
@@ -310,7 +310,7 @@ async fn invalid_files_are_reported_and_the_old_ones_stay_in_use() {
     assert_eq!(code(), "tls_key_mismatch", "only the key was replaced so far");
     put(&pki.issue("ca", &Identity::Node(3), DAYS, "three"));
     assert_eq!(code(), "tls_wrong_name", "another node's");
-    put(&pki.issue("ca", &two, Duration::seconds(-5), "over"));
+    put(&pki.issue("ca", &two, SignedDuration::from_secs(-5), "over"));
     assert_eq!(code(), "tls_expired");
     put(&pki.issue("other", &two, DAYS, "foreign"));
     assert_eq!(code(), "tls_unknown_ca");
@@ -326,7 +326,7 @@ async fn invalid_files_are_reported_and_the_old_ones_stay_in_use() {
 }
 
 /// A new key, and a certificate for it that was issued through a signing request. Both are in PEM.
-fn renewed_pair(pki: &TestPki, ca: &str, subject: &Subject, validity: Duration) -> (String, String) {
+fn renewed_pair(pki: &TestPki, ca: &str, subject: &Subject, validity: SignedDuration) -> (String, String) {
     let key = rcgen::KeyPair::generate().unwrap();
     // The signer must ignore the requested name.
     let params = rcgen::CertificateParams::new(["node-9.rushroom.internal".to_owned()]).unwrap();
@@ -350,7 +350,7 @@ fn only_a_valid_renewed_pair_is_stored_and_it_applies_until_the_configured_one_c
         (issue("ca", Identity::Node(3), DAYS), "tls_wrong_name"),
         (issue("ca", Identity::StatelessNode(2), DAYS), "tls_wrong_name"),
         (issue("other", two.clone(), DAYS), "tls_unknown_ca"),
-        (issue("ca", two.clone(), Duration::seconds(-5)), "tls_expired"),
+        (issue("ca", two.clone(), SignedDuration::from_secs(-5)), "tls_expired"),
         (
             (issue("ca", two.clone(), DAYS).0, good_cert.clone()),
             "tls_key_mismatch",
@@ -369,7 +369,7 @@ fn only_a_valid_renewed_pair_is_stored_and_it_applies_until_the_configured_one_c
     assert_eq!(open().current().not_after, tls.current().not_after, "after a restart");
     assert_eq!(renewed.metadata().unwrap().permissions().mode() & 0o777, 0o600);
 
-    pki.issue("ca", &two, Duration::days(1), "two");
+    pki.issue("ca", &two, SignedDuration::from_hours(24), "two");
     tls.reload().unwrap();
     assert!(tls.current().not_after < first_expiry);
     assert_eq!(files.cert_in_effect(), Ok(cert));
@@ -379,7 +379,13 @@ fn only_a_valid_renewed_pair_is_stored_and_it_applies_until_the_configured_one_c
 fn an_https_certificate_is_renewed_only_from_the_clusters_ca_even_after_it_has_expired() {
     let (pki, hosts) = (TestPki::new(), vec!["a.example.com".to_owned()]);
     let cluster = pki.tls(&Identity::Node(2)).current();
-    issue_https_certificate(&pki.path("ca"), hosts.clone(), Duration::seconds(-5), &pki.path("web")).unwrap();
+    issue_https_certificate(
+        &pki.path("ca"),
+        hosts.clone(),
+        SignedDuration::from_secs(-5),
+        &pki.path("web"),
+    )
+    .unwrap();
     let files = PairFiles::new(pki.path("web/https.crt"), pki.path("web/https.key"));
     let https = HttpsCertificate::open(files.renewed_in(Some(pki.path("data/tls/https.pem")))).unwrap();
     assert!(cluster.trusts_server(&https.leaf()));

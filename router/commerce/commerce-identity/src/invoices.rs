@@ -19,8 +19,8 @@ use commerce_types::{
     ids::short_hash,
     tax::{TaxKind, TaxPosting},
 };
+use jiff::{Timestamp, civil::Date, tz::Offset};
 use serde::{Deserialize, Serialize};
-use time::{Date, OffsetDateTime};
 
 /// A leader whose clock is behind can still post to a month that has ended.
 const ISSUE_DELAY_MS: u64 = 3_600_000;
@@ -35,8 +35,8 @@ fn local_ms(unix_ms: u64, utc_offset_minutes: i32) -> u64 {
 }
 
 fn date_at(local_ms: u64) -> Date {
-    let time = OffsetDateTime::from_unix_timestamp((local_ms / 1_000).cast_signed());
-    time.unwrap_or(OffsetDateTime::UNIX_EPOCH).date()
+    let time = Timestamp::from_millisecond(local_ms.cast_signed()).unwrap_or_default();
+    Offset::UTC.to_datetime(time).date()
 }
 
 /// A month's commission in one currency.
@@ -56,9 +56,9 @@ impl MonthlyCommission {
     fn empty(currency: Currency, at_ms: u64, utc_offset_minutes: i32) -> MonthlyCommission {
         let local_ms = local_ms(at_ms, utc_offset_minutes);
         let local = date_at(local_ms);
-        let days_left = u64::from(local.month().length(local.year()) - local.day()) + 1;
+        let days_left = u64::from(local.days_in_month().abs_diff(local.day())) + 1;
         MonthlyCommission {
-            month: format!("{}-{:02}", local.year(), u8::from(local.month())),
+            month: local.strftime("%Y-%m").to_string(),
             end_ms: at_ms + days_left * DAY_MS - local_ms % DAY_MS,
             currency,
             lines: Vec::new(),

@@ -6,8 +6,8 @@ use commerce_types::{
     error::{Error, Result},
     identity::{BusinessDetails, IdentityField, IdentityRules, SellerIdentity, SellerKind},
 };
+use jiff::{civil::Date, tz::Offset};
 use std::collections::BTreeSet;
-use time::{Date, Month};
 
 /// The fields that a private seller cannot have.
 pub const TRADER_FIELDS: [IdentityField; 4] = [
@@ -133,7 +133,7 @@ fn is_past_date(text: &str, now_ms: u64) -> Option<bool> {
     if !fits("####-##-##", text) {
         return None;
     }
-    let month = Month::try_from(text[5..7].parse::<u8>().ok()?).ok()?;
-    let date = Date::from_calendar_date(text[..4].parse().ok()?, month, text[8..].parse().ok()?).ok()?;
-    Some(date.year() >= 1900 && date.midnight().assume_utc().unix_timestamp() < i64::try_from(now_ms / 1_000).ok()?)
+    let date: Date = text.parse().ok()?;
+    let start = Offset::UTC.to_timestamp(date.into()).ok()?;
+    Some(date.year() >= 1900 && start.as_second() < i64::try_from(now_ms / 1_000).ok()?)
 }

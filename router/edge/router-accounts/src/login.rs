@@ -26,6 +26,7 @@ use router_core::{
     dto::SessionBody,
     http::{
         Peer, RenamedJson,
+        cookies::request_cookies,
         problem::{EdgeCode, Problem, Problems},
         query,
     },

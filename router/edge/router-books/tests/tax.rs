@@ -2,10 +2,10 @@
 
 use crate::site::{Books, DAY_MS, non_zero};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use jiff::{Timestamp, tz::Offset};
 use reqwest::Method;
 use router_testkit::staff::audit_log;
 use serde_json::{Value, json};
-use time::OffsetDateTime;
 
 pub(crate) async fn set_identity(site: &Books, operator: Option<&str>) {
     let operator = operator.map(|name| json!({"legal_name": name, "country": "KR", "address": "Seoul"}));
@@ -37,8 +37,8 @@ async fn set_tax(site: &Books, reverse_charge: &[&str], reportable_from: u64) {
 /// A site on the last day of next year's March, and that year.
 async fn end_of_march() -> (Books, i32) {
     let site = Books::direct().await;
-    let now = OffsetDateTime::from_unix_timestamp((site.now_ms() / 1_000).cast_signed());
-    let year = now.unwrap().year() + 1;
+    let now = Timestamp::from_millisecond(site.now_ms().cast_signed()).unwrap();
+    let year = i32::from(Offset::UTC.to_datetime(now).year()) + 1;
     let march = site.get(&format!("statement?month={year}-03"), &site.seller).await;
     site.skip(march["period"]["to_ms"].as_u64().unwrap() - DAY_MS - site.now_ms())
         .await;

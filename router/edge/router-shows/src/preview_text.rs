@@ -1,13 +1,10 @@
 //! The text of a link preview. A crawler has no reader's language or time zone, so the seller's are used.
 
 use api::ShowPhase;
-use commerce_shows::timing::{LocalTime, Zone};
+use commerce_shows::timing::Zone;
+use jiff::ZonedDateTime;
 
-const WEEKDAYS: [&str; 7] = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"];
 const KOREAN_WEEKDAYS: [&str; 7] = ["일", "월", "화", "수", "목", "금", "토"];
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
 
 fn has_hangul(text: &str) -> bool {
     text.contains(|c: char| ('가'..='힣').contains(&c))
@@ -38,22 +35,18 @@ pub(crate) fn of_show(show: &api::Show, time_zone: Option<&str>) -> String {
     parts.join(" · ")
 }
 
-fn format_time(time: &LocalTime, is_korean: bool) -> String {
-    let clock = format!("{}:{:02}", (time.hour() + 11) % 12 + 1, time.minute());
-    let weekday = usize::from(time.week_day());
-    let day = time.month_day();
-    let zone = match time.local_time_type().time_zone_designation() {
-        name if name.starts_with(char::is_alphabetic) => name.to_owned(),
+fn format_time(time: &ZonedDateTime, is_korean: bool) -> String {
+    let zone = match time.strftime("%Z").to_string() {
+        name if name.starts_with(char::is_alphabetic) => name,
         offset => format!("UTC{offset}"),
     };
     if is_korean {
+        let (day, clock) = (time.strftime("%-m월 %-d일"), time.strftime("%-I:%M"));
+        let weekday = KOREAN_WEEKDAYS[time.weekday().to_sunday_zero_offset() as usize];
         let period = if time.hour() < 12 { "오전" } else { "오후" };
-        let weekday = KOREAN_WEEKDAYS[weekday];
-        return format!("{}월 {day}일({weekday}) {period} {clock} {zone}", time.month());
+        return format!("{day}({weekday}) {period} {clock} {zone}");
     }
-    let period = if time.hour() < 12 { "AM" } else { "PM" };
-    let month = MONTHS[usize::from(time.month() - 1)];
-    format!("{}, {month} {day}, {clock} {period} {zone}", WEEKDAYS[weekday])
+    format!("{} {zone}", time.strftime("%a, %b %-d, %-I:%M %p"))
 }
 
 #[cfg(test)]

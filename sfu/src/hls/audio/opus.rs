@@ -1,10 +1,16 @@
 //! Opus packets (RFC 6716) and their Ogg encapsulation (RFC 7845, RFC 3533). Nothing is decoded.
 
+use crc::{Algorithm, CRC_32_CKSUM, Crc};
+
 /// A packet holds at most 120 ms.
 const PACKET_SAMPLES_MAX: u64 = 5_760;
 /// Larger than any RTP payload, and small enough for one Ogg page.
 const PACKET_BYTES_MAX: usize = 4_096;
-const OGG_CRC_POLYNOMIAL: u32 = 0x04c1_1db7;
+/// The CRC of POSIX `cksum` without its final inversion.
+static OGG_CRC: Crc<u32> = Crc::<u32>::new(&Algorithm {
+    xorout: 0,
+    ..CRC_32_CKSUM
+});
 
 /// A packet for the encoder.
 #[derive(Debug)]
@@ -75,20 +81,9 @@ impl OggWriter {
         page.extend(std::iter::repeat_n(255, full_segments));
         page.push((packet.len() % 255) as u8);
         page.extend_from_slice(packet);
-        let checksum = ogg_crc(&page);
+        let checksum = OGG_CRC.checksum(&page);
         page[checksum_at..checksum_at + 4].copy_from_slice(&checksum.to_le_bytes());
         self.pages = self.pages.wrapping_add(1);
         page
     }
-}
-
-fn ogg_crc(bytes: &[u8]) -> u32 {
-    let mut crc = 0_u32;
-    for byte in bytes {
-        crc ^= u32::from(*byte) << 24;
-        for _ in 0..8 {
-            crc = (crc << 1) ^ ((crc >> 31) * OGG_CRC_POLYNOMIAL);
-        }
-    }
-    crc
 }

@@ -25,7 +25,7 @@ use failed::FailedDelivery;
 use marketplace::record::RecordWrite;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// Retry delays as multiples of the first. From 5 seconds, this is the specification's schedule of about three days.
 pub const BACKOFF: [u64; 9] = [1, 60, 360, 1_440, 3_600, 7_200, 10_080, 14_400, 17_280];
@@ -51,7 +51,8 @@ impl WebhookEvent {
     /// `occurrence` must tell this event from every other of its type, including those before a restore.
     #[must_use]
     pub fn new(kind: &str, occurrence: &str, data: &impl Serialize, at_ms: u64) -> WebhookEvent {
-        let timestamp = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(at_ms)).to_string();
+        let at = jiff::Timestamp::from_millisecond(at_ms.cast_signed()).unwrap_or_default();
+        let timestamp = format!("{at:.0}");
         WebhookEvent {
             id: format!("msg_{}", short_hash(&format!("{kind} {occurrence}"), 16)),
             body: json!({"type": kind, "timestamp": timestamp, "data": data}).to_string(),

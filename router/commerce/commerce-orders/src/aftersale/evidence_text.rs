@@ -3,15 +3,15 @@
 use super::thread::Message;
 use crate::order_number;
 use commerce_types::charges::{DisputeEvidence, MAX_EVIDENCE_TEXT_BYTES};
+use jiff::Timestamp;
 use order_model::{Line, LineIndex, Money, Order, Parcel};
 use std::collections::BTreeSet;
-use time::OffsetDateTime;
 
 const OMISSION: &str = "[The rest is omitted.]";
 
 fn utc(unix_ms: u64) -> String {
-    let at = OffsetDateTime::from_unix_timestamp((unix_ms / 1_000).cast_signed()).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    format!("{} {:02}:{:02} UTC", at.date(), at.hour(), at.minute())
+    let at = Timestamp::from_millisecond(unix_ms.cast_signed()).unwrap_or_default();
+    at.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 
 /// Joins as many whole parts as one text can hold.

@@ -2,7 +2,7 @@
 
 mod zone;
 
-pub use zone::{LocalTime, Zone};
+pub use zone::Zone;
 
 use commerce_types::ids::ShowId;
 use serde::{Deserialize, Serialize};

@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::time::{Duration, UNIX_EPOCH};
-use time::{OffsetDateTime, format_description::well_known::Rfc3339};
-
-const NANOS_PER_MS: i128 = 1_000_000;
 
 pub(crate) fn now_ms() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
@@ -17,8 +14,8 @@ pub(crate) fn age(at_ms: u64) -> Duration {
 
 /// Empty for a time after the year 9999, which PortOne then refuses.
 pub(crate) fn rfc3339(at_ms: u64) -> String {
-    let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * NANOS_PER_MS).ok();
-    at.and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_default()
+    let at = jiff::Timestamp::UNIX_EPOCH.checked_add(Duration::from_millis(at_ms));
+    at.map(|at| at.to_string()).unwrap_or_default()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,8 +26,8 @@ pub(crate) struct Timestamp {
 impl<'de> Deserialize<'de> for Timestamp {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        let at = OffsetDateTime::parse(&text, &Rfc3339).map_err(D::Error::custom)?;
-        let unix_ms = u64::try_from(at.unix_timestamp_nanos() / NANOS_PER_MS).unwrap_or(0);
+        let at: jiff::Timestamp = text.parse().map_err(D::Error::custom)?;
+        let unix_ms = u64::try_from(at.as_millisecond()).unwrap_or(0);
         Ok(Timestamp { unix_ms })
     }
 }

@@ -79,6 +79,6 @@ fn address_line(address: &Address) -> String {
 
 /// The UTC date in ISO 8601.
 fn date(unix_ms: u64) -> Option<String> {
-    let moment = time::OffsetDateTime::from_unix_timestamp((unix_ms / 1_000).cast_signed()).ok()?;
-    Some(moment.date().to_string())
+    let moment = jiff::Timestamp::from_millisecond(unix_ms.cast_signed()).ok()?;
+    Some(moment.strftime("%Y-%m-%d").to_string())
 }

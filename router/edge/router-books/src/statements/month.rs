@@ -1,9 +1,9 @@
 //! A calendar month at a fixed offset from UTC.
 
+use jiff::{Timestamp, civil::Date, tz::Offset};
 use router_core::http::{problem::Problem, text::invalid};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
-use time::{Date, OffsetDateTime};
 use utoipa::{IntoParams, ToSchema};
 
 /// The offsets that time zones have.
@@ -42,28 +42,32 @@ impl StatementPeriod {
     }
 }
 
-fn first_day(text: &str) -> Option<Date> {
-    let (year, month) = text.split_once('-')?;
-    let is_plain = (year.len(), month.len()) == (4, 2) && year.starts_with('2') && !month.starts_with('+');
-    let month = time::Month::try_from(month.parse::<u8>().ok().filter(|_| is_plain)?).ok()?;
-    Date::from_calendar_date(year.parse().ok()?, month, 1).ok()
+/// `None` unless `month` is like `2026-11`, in the years 2000 to 2999.
+fn month_range_ms(month: &str, offset: Offset) -> Option<Range<u64>> {
+    if month.len() != 7 || !month.starts_with('2') {
+        return None;
+    }
+    let start_ms = |day: Date| u64::try_from(offset.to_timestamp(day.into()).ok()?.as_millisecond()).ok();
+    let first: Date = format!("{month}-01").parse().ok()?;
+    Some(start_ms(first)?..start_ms(first.last_of_month().tomorrow().ok()?)?)
 }
 
 impl MonthQuery {
     pub(crate) fn period(&self, now_ms: u64) -> Result<StatementPeriod, Problem> {
         let utc_offset_minutes = self.utc_offset_minutes.unwrap_or(0);
-        if !OFFSETS_MINUTES.contains(&utc_offset_minutes) {
-            return Err(invalid("utc_offset_minutes", "must be from -720 to 840"));
-        }
-        let offset_s = i64::from(utc_offset_minutes) * 60;
+        let offset = Some(utc_offset_minutes)
+            .filter(|minutes| OFFSETS_MINUTES.contains(minutes))
+            .and_then(|minutes| Offset::from_seconds(minutes * 60).ok())
+            .ok_or_else(|| invalid("utc_offset_minutes", "must be from -720 to 840"))?;
         let month = self.month.clone().unwrap_or_else(|| {
-            let local = OffsetDateTime::from_unix_timestamp((now_ms / 1_000).cast_signed() + offset_s);
-            let local = local.unwrap_or(OffsetDateTime::UNIX_EPOCH);
-            format!("{}-{:02}", local.year(), u8::from(local.month()))
+            let now = Timestamp::from_millisecond(now_ms.cast_signed()).unwrap_or_default();
+            offset.to_datetime(now).strftime("%Y-%m").to_string()
         });
-        let first = first_day(&month).ok_or_else(|| invalid("month", "must be a year and a month, such as 2026-11"))?;
-        let from_ms = (first.midnight().assume_utc().unix_timestamp() - offset_s).cast_unsigned() * 1_000;
-        let to_ms = from_ms + u64::from(first.month().length(first.year())) * 86_400_000;
+        let Range {
+            start: from_ms,
+            end: to_ms,
+        } = month_range_ms(&month, offset)
+            .ok_or_else(|| invalid("month", "must be a year and a month, such as 2026-11"))?;
         Ok(StatementPeriod {
             month,
             utc_offset_minutes,

@@ -2,6 +2,9 @@
 //!
 //! A proxy that compresses a response marks its ETag as weak. Unlike the RFC, `If-Match` accepts weak tags too: ours
 //! name a version of the resource, and compression does not change that.
+//!
+//! The `headers` crate cannot serve here: it compares `If-Match` strongly and does not expose the tags, from which we
+//! read versions.
 
 use axum::http::{HeaderMap, HeaderName, header};
 

@@ -9,6 +9,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use http_range_header::parse_range_header;
 use std::ops::Range;
 
 /// A parsed `Range` header (RFC 9110, section 14.2).
@@ -22,31 +23,15 @@ pub enum RangeRequest {
     Unsatisfiable,
 }
 
-/// Parses a `Range` header for a file of `size` bytes.
+/// Parses a `Range` header for a file of `size` bytes. It ignores one that is malformed or has several ranges.
 fn parse_range(range: Option<&str>, size: u64) -> RangeRequest {
-    let number = |text: &str| -> Option<u64> { text.parse().ok().filter(|_| text.bytes().all(|b| b.is_ascii_digit())) };
-    let ranges = range.and_then(|text| text.strip_prefix("bytes="));
-    let Some((first, last)) = ranges.and_then(|ranges| ranges.split_once('-')) else {
+    let parsed = range.and_then(|text| parse_range_header(text).ok());
+    let Some(single) = parsed.filter(|ranges| ranges.len() == 1) else {
         return RangeRequest::Whole;
     };
-    let (from, until) = match (first, last) {
-        ("", last) => match number(last) {
-            Some(count) => (size.saturating_sub(count), if count == 0 { 0 } else { size }),
-            None => return RangeRequest::Whole,
-        },
-        (first, "") => match number(first) {
-            Some(first) => (first, size),
-            None => return RangeRequest::Whole,
-        },
-        (first, last) => match (number(first), number(last)) {
-            (Some(first), Some(last)) if first <= last => (first, last.saturating_add(1).min(size)),
-            _ => return RangeRequest::Whole,
-        },
-    };
-    if from < until {
-        RangeRequest::Part(from..until)
-    } else {
-        RangeRequest::Unsatisfiable
+    match single.validate(size).as_deref() {
+        Ok([range]) => RangeRequest::Part(*range.start()..range.end() + 1),
+        _ => RangeRequest::Unsatisfiable,
     }
 }
 

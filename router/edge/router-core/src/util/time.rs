@@ -11,11 +11,8 @@ pub fn wall_ms() -> u64 {
 
 /// Formats Unix milliseconds as an RFC 3339 time in UTC, to the second.
 pub fn rfc3339(unix_ms: u64) -> String {
-    let at = time::OffsetDateTime::from_unix_timestamp((unix_ms / 1_000).cast_signed());
-    let at = at.unwrap_or(time::OffsetDateTime::UNIX_EPOCH);
-    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
-    let (hour, minute, second) = at.to_hms();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    let at = jiff::Timestamp::from_millisecond(unix_ms.cast_signed()).unwrap_or_default();
+    format!("{at:.0}")
 }
 
 /// A monotonic clock that starts with the edge.

@@ -2,8 +2,8 @@
 
 use auction::{Currency, Money};
 use commerce::ports::mail::{Language, Locale};
+use jiff::{Timestamp, civil::DateTime, tz::Offset};
 use router_orders::orders::spreadsheet::Amount;
-use time::OffsetDateTime;
 
 /// Replaces what could start a new line, or reverse the text that follows, with a space.
 pub(super) fn one_line(text: &str) -> String {
@@ -27,10 +27,15 @@ pub(super) fn money(amount: Money, currency: Currency) -> String {
     }
 }
 
+fn local_time(unix_ms: u64, locale: Locale) -> Option<DateTime> {
+    let offset = Offset::from_seconds(i32::from(locale.utc_offset_minutes) * 60).ok()?;
+    Some(offset.to_datetime(Timestamp::from_millisecond(i64::try_from(unix_ms).ok()?).ok()?))
+}
+
 /// It names the offset, so it stays right if the reader has travelled or the clocks have changed.
 pub(super) fn date_time(unix_ms: u64, locale: Locale) -> Option<String> {
     let offset = i64::from(locale.utc_offset_minutes);
-    let local = OffsetDateTime::from_unix_timestamp(i64::try_from(unix_ms / 1_000).ok()? + offset * 60).ok()?;
+    let local = local_time(unix_ms, locale)?;
     let sign = if offset < 0 { '-' } else { '+' };
     let zone = match (offset.abs() / 60, offset.abs() % 60) {
         (0, 0) => String::new(),
@@ -38,16 +43,15 @@ pub(super) fn date_time(unix_ms: u64, locale: Locale) -> Option<String> {
         (hours, minutes) => format!("{sign}{hours}:{minutes:02}"),
     };
     let day = match locale.language {
-        Language::En => format!("{} {},", local.month(), local.day()),
-        Language::Ko => format!("{}월 {}일", u8::from(local.month()), local.day()),
+        Language::En => local.strftime("%B %-d,"),
+        Language::Ko => local.strftime("%-m월 %-d일"),
     };
-    Some(format!("{day} {:02}:{:02} (UTC{zone})", local.hour(), local.minute()))
+    Some(format!("{day} {} (UTC{zone})", local.strftime("%H:%M")))
 }
 
 /// Like [`date_time`], with the year, for a record that is kept.
 pub(super) fn timestamp(unix_ms: u64, locale: Locale) -> Option<String> {
-    let seconds = i64::try_from(unix_ms / 1_000).ok()? + i64::from(locale.utc_offset_minutes) * 60;
-    let year = OffsetDateTime::from_unix_timestamp(seconds).ok()?.year();
+    let year = local_time(unix_ms, locale)?.year();
     let time = date_time(unix_ms, locale)?;
     Some(match locale.language {
         Language::En => time.replacen(',', &format!(", {year},"), 1),

@@ -125,6 +125,5 @@ pub async fn theme(Path(file): Path<String>) -> Response {
 
 /// Escapes text for an HTML element or a double-quoted attribute.
 pub fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('"', "&quot;");
-    text.replace('<', "&lt;").replace('>', "&gt;")
+    html_escape::encode_double_quoted_attribute(text).into_owned()
 }

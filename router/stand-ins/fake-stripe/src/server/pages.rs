@@ -9,6 +9,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::get;
 use axum::{Form, Router};
+use html_escape::encode_double_quoted_attribute as escape;
 use serde::Deserialize;
 
 const STYLE: &str = include_str!("pages.css");
@@ -144,10 +145,4 @@ fn document(status: u16, title: &str, content: &str) -> Response {
         Html(html),
     )
         .into_response()
-}
-
-/// Escapes text for an element or a double-quoted attribute.
-fn escape(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('"', "&quot;");
-    text.replace('<', "&lt;").replace('>', "&gt;")
 }
