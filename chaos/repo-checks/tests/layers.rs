@@ -1,6 +1,5 @@
 //! Checks that the top-level modules of every crate form layers: no import cycle, directly or through a re-export of
-//! the crate root. Test code is exempt, and so is `compat`, whose deprecated aliases are re-exported at their
-//! released paths.
+//! the crate root. Test code is exempt.
 
 use crate::tidy::{Source, sources};
 use std::collections::{BTreeMap, BTreeSet};
@@ -142,9 +141,7 @@ fn modules_have_no_import_cycle() {
     let mut crates: BTreeMap<&str, Vec<(&str, String)>> = BTreeMap::new();
     let mut parents = BTreeSet::new();
     for Source { path, code, .. } in &sources {
-        if let Some((name, file)) = path.split_once("/src/")
-            && !file.starts_with("compat")
-        {
+        if let Some((name, file)) = path.split_once("/src/") {
             crates.entry(name).or_default().push((file, code.join("\n")));
             parents.insert((name, Vec::new()));
             if LAYERED_DIRECTORIES.iter().any(|directory| path.starts_with(directory)) {
