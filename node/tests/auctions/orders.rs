@@ -1,9 +1,9 @@
-//! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and settlement after a node
+//! The order flow on a real cluster: a declined payment, a second-chance offer, and payment and delivery after a node
 //! crash.
 
 use crate::common::{
     Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, http,
-    poll_json, run_admin,
+    poll_json, run_admin, shipping_address,
 };
 use reqwest::StatusCode;
 use serde_json::{Value, json};
@@ -14,17 +14,13 @@ use std::sync::{
 use testkit::polling::{Poller, retry, wait_for};
 use tokio::sync::mpsc;
 
-/// Posts an order action, or reads the order if `step` is null. Returns the status and body.
-async fn order_request(node: &str, token: &str, step: Value) -> (u16, Value) {
-    let url = format!("{node}/api/v1/auctions/lot/order");
-    let client = http::client();
-    let request = if step.is_null() {
-        client.get(url)
-    } else {
-        client.post(url).json(&step)
-    };
-    let response = request.bearer_auth(token).send().await.unwrap();
-    (response.status().as_u16(), response.json().await.unwrap())
+/// A method, a path below the order's, and a body.
+type OrderRequest = (&'static str, &'static str, Value);
+
+const READ: OrderRequest = ("GET", "", Value::Null);
+
+fn action(name: &str) -> OrderRequest {
+    ("POST", "/actions", json!({ "action": name }))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,13 +35,17 @@ async fn a_declined_order_is_offered_to_the_runner_up() {
     selling.create(&lot).await.unwrap();
     selling.start("lot").await.unwrap();
     let tokens: Vec<&str> = bidders.iter().map(|bidder| bidder.token.as_str()).collect();
-    let check = async |node: usize, token: &str, step: Value, status: u16, expected: &str| {
-        let (got, body) = order_request(&nodes[node], token, step.clone()).await;
-        let actual = body["stage"].as_str().or(body["code"].as_str());
-        assert_eq!((got, actual), (status, Some(expected)), "{step}: {body:#}");
-        body
-    };
-    check(0, tokens[0], Value::Null, 404, "not_sold").await;
+    let check =
+        async |node: usize, token: &str, (method, route, request): OrderRequest, status: u16, expected: &str| {
+            let path = format!("/api/v1/orders/lot{route}");
+            let (got, body) = call_api(&nodes[node], method, &path, &json!(token), request.clone()).await;
+            let actual = body["state"].as_str().or(body["code"].as_str());
+            assert_eq!((got, actual), (status, Some(expected)), "{request}: {body:#}");
+            body
+        };
+    let checkout = || ("PUT", "/checkout", json!({"address": shipping_address()}));
+    let offer = || ("POST", "/offers", json!({"offer": 2}));
+    check(0, tokens[0], READ, 404, "not_sold").await;
     for (bidder, amount) in [(0, 1_000), (1, 2_000), (2, 5_000)] {
         let verdict = api.with_token(tokens[bidder]).bid("lot", amount, "k").await.unwrap();
         assert!(verdict.ok, "{verdict:?}");
@@ -53,44 +53,42 @@ async fn a_declined_order_is_offered_to_the_runner_up() {
     poll_json(&cluster, 0, "lot", |lot| lot["outcome"] == "sold").await;
 
     // The winner's payment is declined, and then the winner declines the order.
-    let order = check(1, tokens[2], Value::Null, 200, "open").await;
-    assert_eq!((&order["amount"], &order["next"]), (&json!(5_000), &Value::Null));
-    check(1, tokens[1], Value::Null, 404, "not_sold").await;
-    check(
-        1,
-        tokens[2],
-        json!({"step": "pay", "method": "declined"}),
-        402,
-        "declined",
-    )
-    .await;
-    for step in ["offer", "end"] {
-        check(1, &seller.token, json!({"step": step}), 409, "wrong_phase").await;
-    }
-    check(1, &seller.token, json!({"step": "due", "hours": 0}), 422, "invalid").await;
-    check(2, tokens[2], json!({"step": "decline"}), 200, "free").await;
-    check(1, &seller.token, json!({"step": "end"}), 200, "free").await;
+    let order = check(1, tokens[2], READ, 200, "awaiting_checkout").await;
+    assert_eq!((&order["amount"], &order["runners_up"]), (&json!(5_000), &Value::Null));
+    check(1, tokens[1], READ, 404, "not_sold").await;
+    check(1, tokens[2], checkout(), 200, "awaiting_payment").await;
+    let declined = ("POST", "/actions", json!({"action": "pay", "method": "declined"}));
+    check(1, tokens[2], declined, 402, "declined").await;
+    check(1, &seller.token, offer(), 409, "wrong_phase").await;
+    let deadline = |hours: u32| ("POST", "/actions", json!({"action": "set_deadline", "hours": hours}));
+    check(1, &seller.token, deadline(0), 422, "invalid").await;
+    check(1, &seller.token, deadline(1), 200, "awaiting_payment").await;
+    check(2, tokens[2], action("cancel"), 200, "canceled").await;
+    check(1, &seller.token, action("cancel"), 200, "canceled").await;
 
     // The runner-up is offered the item at their own bid. The offer survives the node that accepted it.
-    let order = check(0, &seller.token, json!({"step": "offer"}), 200, "open").await;
-    assert_eq!((&order["amount"], &order["next"]), (&json!(2_000), &json!(1)));
+    let order = check(0, &seller.token, offer(), 200, "awaiting_checkout").await;
+    assert_eq!((&order["amount"], &order["runners_up"]), (&json!(2_000), &json!(1)));
     cluster.kill(&[0]);
-    check(1, tokens[2], json!({"step": "pay"}), 409, "wrong_phase").await;
+    check(1, tokens[2], action("pay"), 409, "wrong_phase").await;
+    check(1, tokens[1], checkout(), 200, "awaiting_payment").await;
     // Concurrent and repeated payment requests charge once.
-    let pay = || check(1, tokens[1], json!({"step": "pay"}), 200, "held");
+    let pay = || check(1, tokens[1], action("pay"), 200, "paid");
     tokio::join!(pay(), pay());
-    check(2, tokens[1], json!({"step": "pay"}), 200, "held").await;
-    check(2, tokens[1], json!({"step": "settle"}), 403, "auth").await;
-    // Settling is idempotent, so that a failed payout can be retried.
+    check(2, tokens[1], action("pay"), 200, "paid").await;
+    let ship = || ("POST", "/actions", json!({"action": "ship", "carrier": "Pickup"}));
+    check(2, tokens[1], ship(), 403, "auth").await;
+    check(2, &seller.token, ship(), 200, "shipped").await;
+    // A confirmation is idempotent, so that a failed payout can be retried.
     for node in [2, 1] {
-        check(node, &seller.token, json!({"step": "settle"}), 200, "settled").await;
+        check(node, &seller.token, action("confirm_delivery"), 200, "delivered").await;
     }
-    check(1, tokens[1], json!({"step": "what"}), 422, "invalid").await;
+    check(1, tokens[1], action("what"), 422, "invalid").await;
 
     assert_order_listed(&nodes[2], &seller.token, tokens[1], tokens[2]).await;
 }
 
-/// Asserts that the first API lists the order for the seller and the final buyer only.
+/// Asserts that `/orders` lists the sale for the seller and the final buyer only.
 async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined: &str) {
     let sold = async |token: &str, query: &str| {
         let request = http::client().get(format!("{}/api/v1/orders{query}", node));
@@ -101,7 +99,7 @@ async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined
         )
     };
     let poller = Poller::every_ms(50);
-    while sold(seller, "").await.1[0]["stage"] != "settled" || sold(buyer, "").await.1[0].is_null() {
+    while sold(seller, "").await.1[0]["state"] != "delivered" || sold(buyer, "").await.1[0].is_null() {
         retry!(poller, "{:#}", sold(seller, "").await.1).await;
     }
     let (_, bought) = sold(buyer, "").await;
@@ -113,10 +111,6 @@ async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined
     );
     assert_eq!(sold(who_declined, "").await, (200, json!([])));
     assert_eq!(sold(buyer, "?who=all").await.0, 403);
-}
-
-fn address() -> Value {
-    json!({"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Road"})
 }
 
 /// Sells `lot` for 5,000 and checks it out. Returns the tokens of the seller and the buyer.
@@ -135,7 +129,7 @@ async fn sell_and_check_out(cluster: &Cluster) -> (Value, Value) {
             .unwrap()
             .ok
     );
-    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": address()}));
+    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": shipping_address()}));
     let (status, body) = call_api(node, "PUT", "/api/v1/orders/lot/checkout", &buyer, checkout).await;
     assert_eq!(status, 200, "{body}");
     (json!(seller.token), buyer)
@@ -200,8 +194,8 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
     let confirm = json!({"action": "confirm_payment"});
     let (_, order) = call_api(node, "POST", "/api/v1/orders/lot/actions", &seller, confirm).await;
     assert_eq!(
-        (&order["status"], &order["address"]),
-        (&json!("paid"), &address()),
+        (&order["state"], &order["address"]),
+        (&json!("paid"), &shipping_address()),
         "{order}"
     );
     let mut missing = vec![
@@ -274,7 +268,7 @@ pub(crate) async fn an_api_token_marks_an_order_paid_and_is_audited(cluster: &Cl
     let payment = json!({"reference": "tx-1", "amount": 5_000});
     let (_, order) = call_api(node, "POST", "/api/v1/admin/orders/lot/mark-paid", token, payment).await;
     assert_eq!(
-        (&order["status"], &order["address"]),
+        (&order["state"], &order["address"]),
         (&json!("paid"), &Value::Null),
         "{order}"
     );
@@ -284,7 +278,7 @@ pub(crate) async fn an_api_token_marks_an_order_paid_and_is_audited(cluster: &Cl
         let (_, purchases) = call_api(node, "GET", "/api/v1/me/purchases", &buyer, json!({})).await;
         let mut entries = audit["items"].as_array().into_iter().flatten();
         if entries.any(|entry| entry["who"] == "token-billing" && entry["why"] == "tx-1")
-            && purchases["items"][0]["status"] == "paid"
+            && purchases["items"][0]["state"] == "paid"
         {
             break;
         }

@@ -159,9 +159,9 @@ async fn counts_reactions_chat_and_order_changes_cross_edges_before_and_after_a_
 
     let leader = leader(&cluster, shard).await;
     cluster.kill(&[leader]);
-    let url = format!("{}/api/v1/auctions/lot/order", cluster.nodes[EDGES[1]].http);
+    let url = format!("{}/api/v1/orders/lot/actions", cluster.nodes[EDGES[1]].http);
     let decline = http::client().post(url).bearer_auth(token);
-    let response = decline.json(&json!({"step": "decline"})).send().await.unwrap();
+    let response = decline.json(&json!({"action": "cancel"})).send().await.unwrap();
     assert_eq!(response.status(), 200);
     buyer.until("invalidate", |frame| frame["what"] == "order").await;
     crowd.truncate(5);

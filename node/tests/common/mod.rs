@@ -433,3 +433,14 @@ pub(crate) fn admin_json(node: &Node, args: &[&str]) -> serde_json::Value {
     assert_eq!(code, 0, "{args:?} through node {}: {stderr}{stdout}", node.id);
     serde_json::from_str(&stdout).unwrap()
 }
+
+pub(crate) fn shipping_address() -> client::ShippingAddress {
+    client::ShippingAddress {
+        name: "Ann".into(),
+        phone: "010-1234-5678".into(),
+        country: "KR".into(),
+        postal_code: "06236".into(),
+        line1: "1 Road".into(),
+        ..Default::default()
+    }
+}

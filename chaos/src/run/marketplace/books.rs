@@ -66,7 +66,7 @@ fn order(row: &Value) -> BookedOrder {
     BookedOrder {
         a: text(&row["auction"]),
         buyer: text(&row["buyer"]["id"]),
-        status: text(&row["status"]),
+        status: text(&row["state"]),
         amount: money("amount"),
         shipping_fee: money("shipping_fee"),
         commission: money("commission"),

@@ -188,9 +188,9 @@ impl<'a> Fulfilment<'a> {
             }
             let request = OrderRequest::get(format!("orders/{a}"), self.buyer);
             let page = self.client.call(&request, turn + turn / self.lots.len()).await?;
-            let lots = page["lots"].as_array().into_iter().flatten();
+            let lots = page["parcel_lots"].as_array().into_iter().flatten();
             let statuses: Vec<String> = lots
-                .map(|lot| lot["status"].as_str().unwrap_or_default().into())
+                .map(|lot| lot["state"].as_str().unwrap_or_default().into())
                 .collect();
             if statuses != last {
                 last.clone_from(&statuses);

@@ -66,7 +66,7 @@ impl OrderClient {
             a: a.into(),
             steps,
             canceled: false,
-            status: order["status"].as_str().unwrap_or("missing").into(),
+            status: order["state"].as_str().unwrap_or("missing").into(),
             buyer: order["buyer"]["id"].as_str().unwrap_or_default().into(),
             amount: order["amount"].as_u64().unwrap_or_default(),
         })

@@ -64,6 +64,7 @@ async fn a_sale_whose_order_is_unreadable_is_reported_as_missing() {
     shop.sell("tea", &shop.edge.guest("bidder").await).await;
     let page = shop.get("me/auctions", &shop.seller).await;
     assert_eq!(page["items"][0]["order"]["auction"], "tea", "{page}");
+    assert_eq!(page["items"][0]["order"]["state"], "awaiting_checkout");
 
     let corrupt = json!("not a sale");
     shop.edge.fake.put_record("sale", &shop.seller.id, "tea", &corrupt);
@@ -80,9 +81,9 @@ async fn the_list_of_purchases_reads_no_order_of_a_lost_auction() {
     for lot in ["lost", "offered"] {
         shop.sell_over(lot, &bob, &ann).await;
     }
-    for (who, step) in [(&bob, "decline"), (&shop.seller, "offer")] {
-        shop.post("auctions/offered/order", who, json!({"step": step})).await;
-    }
+    shop.act("offered", &bob, "cancel", "canceled").await;
+    shop.post("orders/offered/offers", &shop.seller, json!({"offer": 2}))
+        .await;
     shop.edge.fake.finish_jobs().await;
     for lot in ["won", "lost", "offered"] {
         relate(&shop.edge, &ann, lot, Relations::BIDS);

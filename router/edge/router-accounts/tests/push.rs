@@ -15,6 +15,7 @@ use router_core::util::time::wall_ms;
 use router_testkit::{
     fake::accounts::sign_in,
     harness::{TestEdge, TestUser, options},
+    shop::address,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -176,17 +177,17 @@ async fn the_next_bidder_is_notified_of_an_offer() {
             .apply(&id(&who.id), browser.subscription("/ann"))
             .unwrap();
     }
-    for (who, step, status, price) in [
-        (&bob, "decline", 200, None),
-        (&seller, "offer", 200, Some(1_100)),
+    let cancel = || ("actions", json!({"action": "cancel"}));
+    let offer = |number: u32| ("offers", json!({ "offer": number }));
+    for (who, (route, body), price) in [
+        (&bob, cancel(), None),
+        (&seller, offer(2), Some(1_100)),
         // A double click notifies once.
-        (&seller, "offer", 409, None),
-        (&ann, "decline", 200, None),
-        (&seller, "offer", 200, Some(1_000)),
+        (&seller, offer(2), None),
+        (&ann, cancel(), None),
+        (&seller, offer(3), Some(1_000)),
     ] {
-        let (path, wanted) = ("/api/v1/auctions/tea/order", json!({ "step": step }));
-        let (got, order) = kit.call(Method::POST, path, Some(who), wanted).await;
-        assert_eq!(got.as_u16(), status, "{step}: {order}");
+        kit.ok(Method::POST, &format!("orders/tea/{route}"), who, body).await;
         if let Some(price) = price {
             assert_eq!(
                 browser.next().await,
@@ -225,15 +226,17 @@ async fn a_buyer_is_notified_once_of_a_run_of_messages_and_when_the_seller_repor
     );
     assert!(browser.received.try_recv().is_err());
 
-    let steps = [
-        (&ann, json!({"step": "pay", "method": "card"})),
-        (&seller, json!({"step": "settle"})),
-    ];
-    for (who, step) in steps {
-        let taken = kit.call(Method::POST, "/api/v1/auctions/tea/order", Some(who), step);
-        assert_eq!(taken.await.0, 200);
+    kit.ok(Method::PUT, "orders/tea/checkout", &ann, json!({"address": address()}))
+        .await;
+    for (who, action) in [
+        (&ann, json!({"action": "pay", "method": "card"})),
+        (&seller, json!({"action": "ship", "carrier": "Pickup"})),
+        (&seller, json!({"action": "confirm_delivery"})),
+    ] {
+        kit.ok(Method::POST, "orders/tea/actions", who, action).await;
         kit.fake.finish_jobs().await;
     }
+    assert_eq!(browser.next().await["kind"], "shipped");
     assert_eq!(
         browser.next().await,
         json!({"kind": "delivered", "auction": "tea", "offer": 1, "title": "A teapot"})

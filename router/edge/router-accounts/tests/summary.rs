@@ -56,9 +56,8 @@ async fn a_second_chance_offer_reaches_an_open_page() {
     shop.sell_over("tea", &bob, &ann).await;
     let mut socket = watch(&shop.edge, &ann).await;
     assert_eq!(next(&mut socket).await["offers"], json!([]));
-    for (who, step) in [(&bob, "decline"), (&shop.seller, "offer")] {
-        shop.post("auctions/tea/order", who, json!({"step": step})).await;
-    }
+    shop.act("tea", &bob, "cancel", "canceled").await;
+    shop.post("orders/tea/offers", &shop.seller, json!({"offer": 2})).await;
     while next(&mut socket).await["offers"] != json!(["tea"]) {}
 }
 

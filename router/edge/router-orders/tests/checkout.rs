@@ -24,33 +24,28 @@ async fn a_direct_payment_is_paid_only_once_the_seller_confirms_it() {
     let order = shop.check_out("jar", ann).await;
     assert_eq!(order["amount_due"], 4_000);
     assert_eq!(order["payment_instructions"], "Bank 123-456");
-    assert_eq!(order["actions"], json!(["checkout", "report_payment", "cancel"]));
-    for (who, action, expected, stage) in [
-        (ann, "pay", "wrong_phase", "open"),
-        (ann, "report_payment", "payment_reported", "open"),
-        (ann, "confirm_payment", "auth", "open"),
-        (seller, "ship", "wrong_phase", "open"),
-        (seller, "reject_payment", "awaiting_payment", "open"),
-        (ann, "report_payment", "payment_reported", "open"),
-        (seller, "confirm_payment", "paid", "held"),
-        (seller, "confirm_payment", "paid", "held"),
-        (ann, "cancel", "wrong_phase", "held"),
-        (seller, "ship", "shipped", "held"),
-        (ann, "confirm_delivery", "delivered", "settled"),
+    assert_eq!(
+        order["available_actions"],
+        json!(["checkout", "report_payment", "cancel"])
+    );
+    for (who, action, expected, state) in [
+        (ann, "pay", "wrong_phase", "awaiting_payment"),
+        (ann, "report_payment", "payment_reported", "payment_reported"),
+        (ann, "confirm_payment", "auth", "payment_reported"),
+        (seller, "ship", "wrong_phase", "payment_reported"),
+        (seller, "reject_payment", "awaiting_payment", "awaiting_payment"),
+        (ann, "report_payment", "payment_reported", "payment_reported"),
+        (seller, "confirm_payment", "paid", "paid"),
+        (seller, "confirm_payment", "paid", "paid"),
+        (ann, "cancel", "wrong_phase", "paid"),
+        (seller, "ship", "shipped", "shipped"),
+        (ann, "confirm_delivery", "delivered", "delivered"),
     ] {
         shop.act("jar", who, action, expected).await;
-        assert_eq!(shop.get("auctions/jar/order", ann).await["stage"], stage, "{action}");
+        let order = shop.get("orders/jar", ann).await;
+        assert_eq!([&order["state"], &order["lots"][0]["state"]], [state; 2], "{action}");
     }
     assert_eq!(shop.get("orders/jar", ann).await["tracking_number"], "6889-1234");
-
-    // The released `pay` step moves no money either.
-    shop.sell("pot", ann).await;
-    let paid = shop
-        .ok(Method::POST, "auctions/pot/order", ann, json!({"step": "pay"}))
-        .await;
-    assert_eq!(paid["stage"], "held");
-    assert_eq!(shop.get("orders/pot", seller).await["status"], "payment_reported");
-    shop.act("pot", seller, "confirm_payment", "paid").await;
 }
 
 #[tokio::test]
@@ -92,7 +87,7 @@ async fn lots_of_one_show_ship_together() {
     shop.ok(Method::PUT, "orders/d/checkout", ann, checkout(&["c"])).await;
     shop.act("d", seller, "confirm_payment", "paid").await;
     shop.act("c", seller, "ship", "shipped").await;
-    assert_eq!(shop.get("orders/d", ann).await["status"], "shipped");
+    assert_eq!(shop.get("orders/d", ann).await["state"], "shipped");
 }
 
 #[tokio::test]
@@ -125,20 +120,14 @@ async fn a_guests_order_follows_them_into_an_account_and_is_erased_with_it() {
     for who in [guest, bob, &shop.staff(Rights::AUDITOR)] {
         assert_eq!(shop.send(Method::GET, "orders/jar", who, json!({})).await.0, 404);
     }
-    for path in [
-        "auctions/jar",
-        "auctions/jar/events",
-        "auctions/jar/export",
-        "auctions/jar/order",
-        "orders",
-    ] {
+    for path in ["auctions/jar", "auctions/jar/events", "auctions/jar/export", "orders"] {
         assert!(
             !shop.get(path, &shop.seller).await.to_string().contains(STREET),
             "{path}"
         );
     }
     let audited = shop.get("admin/orders", &shop.staff(Rights::AUDITOR)).await;
-    assert_eq!(audited["items"][0]["status"], "payment_reported");
+    assert_eq!(audited["items"][0]["state"], "payment_reported");
     assert_eq!(audited["items"][0]["address"], Value::Null);
     assert_eq!(shop.get("me/export", ann).await["checkouts"][0]["address"], address());
     shop.ok(Method::DELETE, "me", ann, json!({})).await;
@@ -179,8 +168,8 @@ async fn sales_are_paged_and_exported_as_csv() {
         "{csv}"
     );
     assert!(lines.iter().all(|line| line.split(',').count() == 32), "{csv}");
-    assert!(lines[1].contains(",\"'=1+1\","), "{csv}");
-    let row = "Z,\"awaiting_payment\",\"달항아리\",\"ann\",\"KRW\",1000,3000,4000,\"김민지\",";
+    assert!(lines[1].contains(",'=1+1,"), "{csv}");
+    let row = "Z,awaiting_payment,달항아리,ann,KRW,1000,3000,4000,김민지,";
     assert!(lines[2].contains(row), "{csv}");
 }
 
@@ -203,7 +192,7 @@ async fn only_an_operator_marks_an_order_paid_and_only_for_the_right_amount() {
         let (_, body) = shop
             .send(Method::POST, "admin/orders/jar/mark-paid", who, payment)
             .await;
-        assert_eq!(body.get("code").unwrap_or(&body["status"]), expected, "{body}");
+        assert_eq!(body.get("code").unwrap_or(&body["state"]), expected, "{body}");
         assert!(body["address"].is_null() && body["payment_note"].is_null(), "{body}");
     }
     let (_, unknown) = shop
@@ -227,8 +216,8 @@ async fn exports_keep_text_that_looks_like_a_date_or_a_number() {
         .await;
 
     let csv = String::from_utf8(shop.export("csv").await).unwrap();
-    assert_eq!(csv.matches(",\"'12E3\",").count(), 51, "{csv}");
-    assert!(csv.contains(",\"'2/14\","), "{csv}");
+    assert_eq!(csv.matches(",'12E3,").count(), 51, "{csv}");
+    assert!(csv.contains(",'2/14,"), "{csv}");
 
     let mut workbook = zip::ZipArchive::new(Cursor::new(shop.export("xlsx").await)).unwrap();
     let sheet = io::read_to_string(workbook.by_name("xl/worksheets/sheet1.xml").unwrap()).unwrap();

@@ -9,6 +9,7 @@ mod old_orders;
 mod order_rules;
 mod order_table;
 mod payments;
+mod previous_release;
 mod sale_cost;
 mod staff;
 mod webhooks;

@@ -192,7 +192,7 @@ async fn an_old_paid_sale_gets_no_deadline_that_would_refund_it() {
     let edge = start(fake, options(), |ports| ports).await;
     assert!(advance(&edge).await.is_complete());
     edge.skip(100 * 86_400_000).await;
-    assert_eq!(order_of(&edge, "jar", &edge.member("ann")).await.1["status"], "paid");
+    assert_eq!(order_of(&edge, "jar", &edge.member("ann")).await.1["state"], "paid");
 }
 
 /// Logs the calls that it accepts.
@@ -318,7 +318,7 @@ async fn pending_and_implied_webhooks_arrive_under_their_old_ids() {
     ];
     assert_eq!(types, expected.map(|(id, kind)| (id, json!(kind))).into());
     let data = json!({"auction": "jar", "number": commerce::orders::order_number(&Id::parse("jar").unwrap(), 1),
-        "offer": 1, "status": "paid", "seller": SELLER, "buyer": BUYER, "currency": "KRW", "amount": 1_000,
+        "offer": 1, "state": "paid", "seller": SELLER, "buyer": BUYER, "currency": "KRW", "amount": 1_000,
         "shipping_fee": 300, "total": 1_300, "combined": []});
     assert_eq!(bodies[&event_id("order.paid jar.1 0")]["data"], data);
 }

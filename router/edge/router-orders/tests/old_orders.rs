@@ -104,14 +104,14 @@ async fn orders_keep_their_state_across_the_upgrade() {
 
     migrate(shop).await;
     let order = shop.get("orders/b", seller).await;
-    let expected = json!({"status": "payment_reported", "reported_ms": reported_ms, "address": address(),
+    let expected = json!({"state": "payment_reported", "reported_ms": reported_ms, "address": address(),
         "combined": ["a", "b"], "shipping_fee": 500, "total": 1_500, "amount_due": 5_500, "lot_number": 2});
     for (field, value) in expected.as_object().unwrap() {
         assert_eq!(order[field], *value, "{field}");
     }
     assert_eq!(order["parcel"]["due"], 5_500);
     shop.act("b", seller, "confirm_payment", "paid").await;
-    assert_eq!(shop.get("orders/a", ann).await["status"], "paid");
+    assert_eq!(shop.get("orders/a", ann).await["state"], "paid");
 
     // The sale that no request has named has no deadline.
     shop.skip(30 * DAY_MS).await;
@@ -148,10 +148,10 @@ async fn the_sold_count_includes_migrated_lots_and_loses_refunded_ones() {
     assert_eq!(totals().await, json!({"sold_count": 1, "rating_count": 0}));
     shop.sell("new", ann).await;
     shop.pay("new", ann).await;
-    shop.act("new", ann, "open_dispute", "paid").await;
+    shop.act("new", ann, "open_dispute", "disputed").await;
     assert_eq!(totals().await["sold_count"], 2);
     for _ in 0..2 {
-        shop.act("old", &shop.seller, "cancel", "canceled").await;
+        shop.act("old", &shop.seller, "cancel", "refund_due").await;
     }
     assert_eq!(totals().await["sold_count"], 1);
 }
@@ -169,7 +169,7 @@ async fn an_old_address_is_erased_after_the_retention_period() {
     wait_for_records(&shop.edge, "address_pointer", 1).await;
     migrate(shop).await;
     let old = shop.get("orders/old", &shop.seller).await;
-    let kept = json!([old["address"], old["tracking_number"], old["status"], old["total"]]);
+    let kept = json!([old["address"], old["tracking_number"], old["state"], old["total"]]);
     assert_eq!(kept, json!([null, null, "shipped", 4_000]));
     assert_eq!(shop.get("orders/new", &shop.seller).await["address"], address());
 }

@@ -6,7 +6,7 @@ use router_testkit::{
     harness::{item, send_json, site_options},
     shop::{STREET, Shop, address},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 const DAY_MS: u64 = 86_400_000;
 
@@ -46,26 +46,37 @@ async fn a_confirmation_fails_if_the_buyer_has_added_a_lot() {
     };
     assert_eq!(confirm(Some(4_000)).await["code"], "stale");
     assert_eq!(confirm(None).await["code"], "stale");
-    assert_eq!(confirm(Some(5_500)).await["status"], "paid");
-    assert_eq!(shop.get("orders/b", ann).await["status"], "paid");
+    assert_eq!(confirm(Some(5_500)).await["state"], "paid");
+    assert_eq!(shop.get("orders/b", ann).await["state"], "paid");
 }
 
 #[tokio::test]
-async fn settling_one_lot_confirms_no_other() {
+async fn a_new_deadline_replaces_the_old_one_once_for_each_key() {
     let shop = Shop::new().await;
-    let (seller, ann) = (&shop.seller, &shop.edge.member("ann"));
-    shop.sell_in_show(&[("a", ann), ("b", ann)]).await;
-    let both = json!({"address": address(), "lots": ["b"]});
-    shop.ok(Method::PUT, "orders/a/checkout", ann, both).await;
-    shop.ok(Method::POST, "auctions/a/order", ann, json!({"step": "pay"}))
-        .await;
-    shop.ok(Method::POST, "auctions/a/order", seller, json!({"step": "settle"}))
-        .await;
-    let other = shop.get("orders/b", seller).await;
-    assert_eq!(
-        json!([other["state"], other["amount_due"]]),
-        json!(["payment_reported", 1_500])
-    );
+    let (seller, ann, bob) = (&shop.seller, &shop.edge.member("ann"), &shop.edge.member("bob"));
+    shop.sell_over("jar", ann, bob).await;
+    let is_offered = |order: Value| {
+        let actions = order["available_actions"].as_array().unwrap();
+        actions.contains(&json!("set_deadline"))
+    };
+    assert!(is_offered(shop.get("orders/jar", seller).await));
+    assert!(!is_offered(shop.get("orders/jar", ann).await));
+    let set_deadline = async |hours: u32, key: &str| {
+        let request = shop.edge.request(Method::POST, "orders/jar/actions", seller);
+        let body = json!({"action": "set_deadline", "hours": hours});
+        send_json(request.header("idempotency-key", key).json(&body)).await.1
+    };
+    for hours in [0, 721, u32::MAX] {
+        assert_eq!(set_deadline(hours, "invalid").await["code"], "invalid", "{hours}");
+    }
+
+    let due_ms = set_deadline(72, "first").await["due_ms"].take();
+    shop.skip_days(2).await;
+    assert_eq!(set_deadline(72, "first").await["due_ms"], due_ms);
+    assert_eq!(shop.get("orders/jar", ann).await["state"], "awaiting_checkout");
+    shop.skip(DAY_MS + 60_000).await;
+    assert_eq!(shop.get("orders/jar", ann).await["cancel_reason"], "expired");
+    assert_eq!(set_deadline(72, "second").await["code"], "wrong_phase");
 }
 
 #[tokio::test]
@@ -107,7 +118,7 @@ async fn a_second_chance_offer_keeps_the_paid_order() {
     shop.sell_over("jar", ann, bob).await;
     shop.check_out("jar", ann).await;
     shop.act("jar", seller, "confirm_payment", "paid").await;
-    shop.act("jar", seller, "cancel", "canceled").await;
+    shop.act("jar", seller, "cancel", "refund_due").await;
     assert_eq!(shop.get("orders/jar/offers/next", seller).await["amount"], 1_000);
     for _ in 0..2 {
         let offer = shop.post("orders/jar/offers", seller, json!({"offer": 2})).await;
@@ -185,9 +196,9 @@ async fn a_seller_cannot_erase_an_account_with_open_sales() {
     shop.win("jar", ann).await;
     shop.check_out("jar", ann).await;
     shop.act("jar", seller, "confirm_payment", "paid").await;
-    shop.act("jar", seller, "cancel", "canceled").await;
+    shop.act("jar", seller, "cancel", "refund_due").await;
     assert_eq!(erase().await, 409, "a refund is due");
-    shop.act("jar", seller, "confirm_refund", "canceled").await;
+    shop.act("jar", seller, "confirm_refund", "refunded").await;
     let show = shop.post("shows", seller, json!({"title": "Pottery"})).await;
     assert_eq!(erase().await, 204);
     let show = shop.get(&format!("shows/{}", show["id"].as_str().unwrap()), ann).await;
@@ -224,13 +235,12 @@ async fn a_banned_seller_stops_selling() {
 }
 
 #[tokio::test]
-async fn the_first_api_refuses_a_claimed_guest() {
+async fn a_claimed_guest_can_no_longer_cancel() {
     let shop = Shop::new().await;
     let (guest, ann) = (&shop.edge.guest("bidder").await, &shop.edge.member("ann"));
     shop.sell("jar", guest).await;
     shop.ok(Method::POST, "me/guests", ann, json!({"token": guest.token}))
         .await;
-    let decline = |who| shop.post("auctions/jar/order", who, json!({"step": "decline"}));
-    assert_eq!(decline(guest).await["code"], "not_sold");
-    assert_eq!(decline(ann).await["stage"], "free");
+    shop.act("jar", guest, "cancel", "not_sold").await;
+    shop.act("jar", ann, "cancel", "canceled").await;
 }

@@ -1,4 +1,4 @@
-//! Every action of both order APIs, by every role, in every state of a directly paid order.
+//! Every action, by every role, in every state of a directly paid order.
 
 use auction::Rights;
 use reqwest::Method;
@@ -34,6 +34,7 @@ const RULES: &[(&str, &str, &str)] = &[
     ("report_payment",    "b",   "-RRPSD----"),
     ("confirm_payment",   "so",  "-PPPSD----"),
     ("reject_payment",    "so",  "CAA-------"),
+    ("set_deadline",      "so",  "CAR-------"),
     ("mark-paid",         "o",   "PPP-------"),
     ("correct_address",   "bo",  "--RP------"),
     ("ship",              "so",  "---SS-----"),
@@ -46,18 +47,10 @@ const RULES: &[(&str, &str, &str)] = &[
     ("withdraw_dispute",  "bo",  "CARPSDX--P"),
     ("uphold_dispute",    "o",   "-------FUF"),
     ("offers",            "so",  "------XFU-"),
-    ("step pay",          "b",   "RRRPSD----"),
-    ("step decline",      "b",   "XX----XFU-"),
-    ("step due",          "so",  "CAR-------"),
-    ("step end",          "so",  "------XFU-"),
-    ("step settle",       "so",  "---DDD----"),
-    ("step release",      "so",  "---FF--FU-"),
-    ("step offer",        "so",  "------XFU-"),
 ];
 
 fn request(name: &str, lot: &str) -> (Method, String, Value) {
     let action = |body| (Method::POST, format!("orders/{lot}/actions"), body);
-    let step = |body| (Method::POST, format!("auctions/{lot}/order"), body);
     match name {
         "checkout" => (
             Method::PUT,
@@ -75,11 +68,8 @@ fn request(name: &str, lot: &str) -> (Method, String, Value) {
         "withdraw_dispute" | "uphold_dispute" => {
             action(json!({"action": "resolve_dispute", "refund": name == "uphold_dispute"}))
         }
-        "step due" => step(json!({"step": "due", "hours": 5})),
-        _ => match name.strip_prefix("step ") {
-            Some(name) => step(json!({"step": name})),
-            None => action(json!({"action": name})),
-        },
+        "set_deadline" => action(json!({"action": name, "hours": 5})),
+        _ => action(json!({"action": name})),
     }
 }
 
@@ -125,7 +115,7 @@ impl Parties {
 }
 
 #[tokio::test]
-async fn both_order_apis_follow_one_table() {
+async fn every_action_follows_the_table() {
     let shop = Shop::new().await;
     let mut parties = Parties {
         buyer: shop.edge.member("ann"),
@@ -160,10 +150,7 @@ async fn both_order_apis_follow_one_table() {
             if is_staff_dispute {
                 assert_eq!(parties.send("withdraw_dispute", &lot, 'b').await, 403, "{state_name}");
             }
-            if is_staff_dispute
-                || actual.1 != *letter
-                || (actual.0 == 200 && (name.contains("offer") || name == "step pay"))
-            {
+            if is_staff_dispute || actual.1 != *letter || (actual.0 == 200 && name == "offers") {
                 lot = parties.order_in(state).await;
             }
         }

@@ -74,19 +74,17 @@ async fn only_the_parties_hear_of_an_order() {
     let mut runner_up = watcher(&kit, &ann, "order").await;
     let mut winner = watcher(&kit, &bob, "order").await;
     let mut selling = watcher(&kit, &seller, "order").await;
-    let step = async |who: &TestUser, step: &str| {
-        let (path, body) = ("/api/v1/auctions/lot/order", json!({"step": step}));
-        assert_eq!(kit.call(Method::POST, path, Some(who), body).await.0, 200);
-    };
     for party in [&mut winner, &mut selling] {
         assert_eq!(next_versioned(party).await.0, invalidate("order"));
     }
-    step(&bob, "decline").await;
+    kit.ok(Method::POST, "orders/lot/actions", &bob, json!({"action": "cancel"}))
+        .await;
     for party in [&mut winner, &mut selling] {
         assert_eq!(next_versioned(party).await.0, invalidate("order"));
     }
     expect_silence(&mut runner_up).await;
-    step(&seller, "offer").await;
+    kit.ok(Method::POST, "orders/lot/offers", &seller, json!({"offer": 2}))
+        .await;
     // The winner learns that the order is no longer theirs.
     for party in [&mut runner_up, &mut winner, &mut selling] {
         assert_eq!(next_versioned(party).await.0, invalidate("order"));

@@ -170,7 +170,7 @@ impl Shop {
         self.ok(Method::PUT, &path, buyer, json!({"address": address()})).await
     }
 
-    /// Takes an action, and checks the resulting status or the error code.
+    /// Takes an action, and checks the resulting state or the error code.
     pub async fn act(&self, id: &str, who: &TestUser, action: &str, expected: &str) -> Value {
         let request = match action {
             "ship" => json!({"action": action, "carrier": "CJ대한통운", "tracking_number": "6889-1234"}),
@@ -179,11 +179,7 @@ impl Shop {
         let (_, body) = self
             .send(Method::POST, &format!("orders/{id}/actions"), who, request)
             .await;
-        assert_eq!(
-            body.get("code").unwrap_or(&body["status"]),
-            expected,
-            "{action}: {body}"
-        );
+        assert_eq!(body.get("code").unwrap_or(&body["state"]), expected, "{action}: {body}");
         body
     }
 

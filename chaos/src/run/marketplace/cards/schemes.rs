@@ -6,7 +6,8 @@ use super::{
     stripe::recipient,
     users::{SHIPPING_FEE, SellerStanding, call},
 };
-use anyhow::{Context as _, Result};
+use crate::run::marketplace::orders::OrderRequest;
+use anyhow::{Context as _, Result, ensure};
 use client::Session;
 use fake_stripe::{Action, BookedCharge, DisputeStatus, FakeStripe};
 use futures_util::future::join_all;
@@ -29,8 +30,8 @@ enum SchemeStep {
     Withdraw,
     /// The pair completes a second sale.
     SellAgain,
-    /// The seller reports a handover through the first order API, without shipping.
-    Settle,
+    /// The seller claims the delivery of a lot that has not shipped, which must be refused.
+    ClaimDelivery,
     Ban,
     /// The buyer cancels the unpaid order.
     Decline,
@@ -66,8 +67,8 @@ pub(super) const PORTABLE_SCHEMES: usize = 5;
 #[rustfmt::skip]
 pub(super) const SCHEMES: [Scheme; 11] = {
     use SchemeStep::{
-        Await, AwaitUnfunded, Ban, Complete, DashboardRefund, Decline, Dispute, FailRefund, LoseDispute, Pay, SellAgain,
-        Settle, Take, Withdraw,
+        Await, AwaitUnfunded, Ban, ClaimDelivery, Complete, DashboardRefund, Decline, Dispute, FailRefund, LoseDispute,
+        Pay, SellAgain, Take, Withdraw,
     };
     use Step::{Deliver, Refund, Ship};
     const PAID_OUT: SchemeStep = Await("/payout/status", "paid");
@@ -79,7 +80,7 @@ pub(super) const SCHEMES: [Scheme; 11] = {
         scheme("repay_debt", &[Complete, PAID_OUT, Withdraw, Take(Refund), AwaitUnfunded, SellAgain, REFUNDED]),
         Scheme { seller: SellerStanding::New, is_held: true, ..scheme("new_pair", &[Complete]) },
         Scheme { is_held: true, ..scheme("banned_seller", &[Pay, Take(Ship), Ban, Take(Deliver)]) },
-        Scheme { is_held: true, ..scheme("never_shipped", &[Pay, Settle, Await("/payout/hold", "unconfirmed")]) },
+        Scheme { is_held: true, ..scheme("false_delivery", &[Pay, ClaimDelivery, Take(Ship)]) },
         scheme("refund_and_chargeback", &[Pay, Take(Refund), REFUNDED, Dispute(None), LoseDispute]),
         scheme("partial_chargeback", &[Complete, PAID_OUT, Withdraw, Dispute(Some(SHIPPING_FEE)), LoseDispute]),
         scheme("open_chargeback", &[Complete, PAID_OUT, Withdraw, Dispute(None)]),
@@ -162,11 +163,15 @@ impl SchemeRun<'_> {
             SchemeStep::Await(pointer, value) => self.wait_for(pointer, value).await,
             SchemeStep::AwaitUnfunded => self.sale.wait_until("unfunded", has_unfunded_refund).await.map(drop),
             SchemeStep::SellAgain => self.sell_again().await,
-            SchemeStep::Settle => {
-                let (path, body) = (format!("auctions/{a}/order"), json!({ "step": "settle" }));
-                call(&shop.client, self.seller, Method::POST, &path, body)
-                    .await
-                    .map(drop)
+            SchemeStep::ClaimDelivery => {
+                let claim = json!({ "action": "confirm_delivery" });
+                let request = OrderRequest::post(format!("orders/{a}/actions"), &self.seller.token, claim);
+                let (_, response) = shop.client.send(&request, 0).await?;
+                ensure!(
+                    response["code"] == "wrong_phase",
+                    "the claim was not refused: {response}"
+                );
+                Ok(())
             }
             SchemeStep::Ban => {
                 let (path, body) = (

@@ -119,6 +119,19 @@ async fn the_response_to_an_action_counts_as_a_read() {
 }
 
 #[tokio::test]
+async fn only_an_operators_change_of_a_deadline_is_recorded() {
+    let (shop, _) = shop_with_orders().await;
+    for who in [&shop.seller, &shop.staff(Rights::OPERATOR)] {
+        let action = json!({"action": "set_deadline", "hours": 24});
+        shop.ok(Method::POST, "orders/cup/actions", who, action).await;
+    }
+    assert_eq!(
+        audit_log(&shop.edge, "").await,
+        ["olga: Changed the deadline of order cup"]
+    );
+}
+
+#[tokio::test]
 async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
     let (shop, ann) = shop_with_orders().await;
     let message = json!({"text": "hello"});
@@ -142,7 +155,7 @@ async fn a_read_that_cannot_be_recorded_is_refused_but_trade_continues() {
     assert_eq!(edge.bid("tea", &ann, "k", 1_000).await.0, 200);
     let confirm = json!({"action": "confirm_payment"});
     let (status, order) = edge.send(Method::POST, "orders/pot/actions", seller, confirm).await;
-    assert!(status == 200 && order["status"] == "paid", "{order}");
+    assert!(status == 200 && order["state"] == "paid", "{order}");
     assert!(!has_address(&order), "{order}");
 
     // A refused read left no entry, and does not count as recorded.

@@ -17,7 +17,7 @@ fn place_maximum(shop: &Shop, user: &TestUser) {
 
 async fn assert_canceled(shop: &Shop) {
     shop.edge.fake.finish_jobs().await;
-    assert_eq!(shop.get("orders/jar", &shop.seller).await["status"], "canceled");
+    assert_eq!(shop.get("orders/jar", &shop.seller).await["state"], "canceled");
 }
 
 #[tokio::test]
@@ -122,13 +122,13 @@ async fn a_sale_that_races_its_sellers_erasure_is_canceled() {
         place_maximum(&shop, ann);
         shop.close_all().await;
         if is_before_last_step {
-            assert_ne!(shop.get("orders/jar", ann).await["status"], "canceled");
+            assert_ne!(shop.get("orders/jar", ann).await["state"], "canceled");
             fake.accounts
                 .apply(&Id::parse(&sue.id).unwrap(), AccountOp::Erase)
                 .unwrap();
             shop.skip(600_000).await;
         }
-        assert_eq!(shop.get("orders/jar", ann).await["status"], "canceled");
+        assert_eq!(shop.get("orders/jar", ann).await["state"], "canceled");
     }
 }
 
@@ -141,7 +141,7 @@ async fn a_paid_or_disputed_order_completes_without_its_buyer() {
         shop.check_out("jar", ann).await;
         shop.act("jar", &shop.seller, "confirm_payment", "paid").await;
         if is_disputed {
-            shop.act("jar", ann, "open_dispute", "paid").await;
+            shop.act("jar", ann, "open_dispute", "disputed").await;
         }
         shop.erase(ann).await;
         shop.skip(600_000).await;
@@ -152,6 +152,6 @@ async fn a_paid_or_disputed_order_completes_without_its_buyer() {
         }
         shop.act("jar", &shop.seller, "ship", "shipped").await;
         shop.skip(31 * 86_400_000).await;
-        assert_eq!(shop.get("orders/jar", &shop.seller).await["status"], "delivered");
+        assert_eq!(shop.get("orders/jar", &shop.seller).await["state"], "delivered");
     }
 }

@@ -109,7 +109,7 @@ async fn a_sellers_cancellation_and_a_declined_offer_are_no_strikes() {
     shop.ok(Method::POST, "orders/jar/offers", &shop.seller, json!({"offer": 2}))
         .await;
     shop.skip_days(3).await;
-    assert_eq!(shop.get("orders/jar", bob).await["status"], "canceled");
+    assert_eq!(shop.get("orders/jar", bob).await["state"], "canceled");
     assert_eq!([strike_count(&shop, ann).await, strike_count(&shop, bob).await], [0, 0]);
 }
 

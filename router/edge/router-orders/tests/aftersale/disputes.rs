@@ -61,7 +61,7 @@ async fn the_queue_ends_up_with_exactly_the_open_disputes_however_late_its_jobs_
     }
     shop.edge.fake.lead_records(false);
     for (lot, who) in [("jar", ann), ("cup", ann), ("pot", seller)] {
-        shop.act(lot, who, "open_dispute", "delivered").await;
+        shop.act(lot, who, "open_dispute", "disputed").await;
         shop.edge.fake.skip_wall_time(1);
     }
     resolve(&shop, "cup", operator, true).await;

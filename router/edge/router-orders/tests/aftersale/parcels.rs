@@ -107,7 +107,7 @@ async fn a_recap_marks_a_disputed_lot() {
     shop.sell_in_show(&[("a", ann)]).await;
     shop.pay("a", ann).await;
     shop.act("a", &shop.seller, "ship", "shipped").await;
-    shop.act("a", ann, "open_dispute", "shipped").await;
+    shop.act("a", ann, "open_dispute", "disputed").await;
     let show = only_show(&shop).await;
     let recap = shop.get(&format!("shows/{show}/recap"), &shop.seller).await;
     assert_eq!(recap["lots"][0]["status"], "shipped");

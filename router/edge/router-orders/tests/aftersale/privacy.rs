@@ -100,7 +100,7 @@ async fn a_thread_expires_after_its_last_message_unless_it_is_disputed() {
         deliver(&shop, lot, ann).await;
         write(&shop, lot, ann, SECRET).await;
     }
-    shop.act("disputed", ann, "open_dispute", "delivered").await;
+    shop.act("disputed", ann, "open_dispute", "disputed").await;
     shop.skip_days(100).await;
     write(&shop, "active", &shop.seller, "Thanks").await;
     shop.skip_days(81).await;

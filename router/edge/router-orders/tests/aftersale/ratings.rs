@@ -46,7 +46,7 @@ async fn only_the_buyer_rates_a_delivered_order_once_and_can_change_it_for_a_tim
         assert_eq!(rate(&shop, "a", who, stars).await, status);
     }
     // Neither a dispute nor a refund lets the seller avoid a rating.
-    shop.act("a", seller, "open_dispute", "delivered").await;
+    shop.act("a", seller, "open_dispute", "disputed").await;
     resolve(&shop, "a", operator, true).await;
     for lot in ["a", "a", "b"] {
         assert_eq!(rate(&shop, lot, ann, 1).await, 200);
@@ -102,7 +102,7 @@ async fn a_buyer_who_paid_and_got_nothing_can_rate() {
         assert_eq!(rate(&shop, lot, buyer, 1).await, 409);
     }
     shop.sell("unpaid", cat).await;
-    shop.act("disputed", ann, "open_dispute", "paid").await;
+    shop.act("disputed", ann, "open_dispute", "disputed").await;
     resolve(&shop, "disputed", &shop.staff(Rights::OPERATOR), true).await;
     assert_eq!(rate(&shop, "disputed", ann, 1).await, 200);
     shop.skip_days(14).await;

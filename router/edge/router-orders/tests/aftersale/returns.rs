@@ -61,8 +61,7 @@ async fn a_silent_sellers_refund_becomes_due_and_then_goes_to_the_staff() {
     set_period(&shop, 7, false).await;
     deliver(&shop, "jar", ann).await;
     let order = act(&shop, "jar", ann, json!({"action": "withdraw"})).await;
-    assert_eq!(order["state"], "delivered", "released clients know no other state");
-    assert_eq!(order["actions"], json!([]));
+    assert_eq!(order["state"], "delivered", "a return does not change the state");
     let ship = |number: &str| json!({"action": "ship_return", "carrier": "Post", "tracking_number": number});
     assert_eq!(act(&shop, "jar", ann, ship("")).await["code"], "invalid");
     assert_eq!(

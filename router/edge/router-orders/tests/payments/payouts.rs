@@ -1,6 +1,7 @@
 //! Payouts, refunds and chargebacks of a lot that cost 1,000, with 3,000 for shipping and a commission of 100.
 
 use super::site::{CardSite, DAY_MS, MINUTE_MS};
+use crate::previous_release::forward;
 use fake_stripe::{DisputeStatus, Fault};
 use serde_json::json;
 
@@ -33,10 +34,15 @@ async fn a_delivery_that_only_the_seller_confirms_waits_for_the_buyer_or_a_week(
 }
 
 #[tokio::test]
-async fn the_first_order_api_does_not_let_the_seller_release_the_payout() {
+async fn a_seller_cannot_release_the_payout_of_an_unshipped_lot() {
     let (site, ann) = CardSite::with_paid_jar().await;
-    site.post("auctions/jar/order", &site.seller, json!({"step": "settle"}))
-        .await;
+    let claim = json!({"action": "confirm_delivery"});
+    assert_eq!(
+        site.post("orders/jar/actions", &site.seller, claim).await["code"],
+        "wrong_phase"
+    );
+    // The previous release accepts that claim.
+    forward(&site.edge, &site.seller, "jar", &site.seller, json!("settle")).await;
     site.skip(8 * DAY_MS).await;
     site.expect_settled([4_000, 0, 0]).await;
     assert_eq!(site.order("jar").await["payout"]["hold"], "unconfirmed");

@@ -37,7 +37,7 @@ async fn the_report_counts_payments_and_refunds_on_their_own_days() {
         shop.pay(lot, ann).await;
     }
     shop.edge.fake.skip_wall_time(DAY_MS);
-    shop.act("cup", &shop.seller, "cancel", "canceled").await;
+    shop.act("cup", &shop.seller, "cancel", "refund_due").await;
     shop.sell("unpaid", ann).await;
 
     let report = shop
@@ -194,8 +194,8 @@ async fn the_export_follows_the_search_has_no_address_and_is_audited() {
     let csv = response.unwrap().text().await.unwrap();
     let rows: Vec<&str> = csv.lines().collect();
     assert_eq!(rows.len(), 2, "{csv}");
-    assert!(rows[1].contains(r#""shipped","'=Moon 달항아리""#), "{csv}");
-    assert!(rows[1].contains(r#""ann","KRW",1000,3000,4000,0,0,"#), "{csv}");
+    assert!(rows[1].contains(",shipped,'=Moon 달항아리,"), "{csv}");
+    assert!(rows[1].contains(",ann,KRW,1000,3000,4000,0,0,"), "{csv}");
     assert!(!csv.contains(STREET));
     assert_eq!(
         audit_log(&shop.edge, "kind=action").await,

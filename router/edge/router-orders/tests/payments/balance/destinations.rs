@@ -135,7 +135,9 @@ async fn a_checkout_and_a_second_chance_offer_are_priced_for_their_own_address()
     let ann = shop.edge.member("ann");
     let bob = shop.edge.member("bob");
     shop.sell_over("jar", &ann, &bob).await;
-    let unaddressed = shop.post("auctions/jar/order", &ann, json!({"step": "pay"})).await;
+    shop.act("jar", &ann, "report_payment", "wrong_phase").await;
+    let pay_step = json!({"pay_without_checkout": {"method": ""}});
+    let unaddressed = crate::previous_release::forward(&shop.edge, &shop.seller, "jar", &ann, pay_step).await;
     assert!(unaddressed.to_string().contains("check out first"), "{unaddressed}");
     let jeju_quote = "orders/jar/quote?country=KR&postal_code=63122";
     assert_eq!(shop.get(jeju_quote, &ann).await["total"], 7_100);
