@@ -73,7 +73,7 @@ for (const [lang, width, height, soon] of [['en', 1280, 800, /Inkstone.+ starts 
     await press(page, b.at('yes'));
     await awaitStatus(page, 'delivered');
     await press(page, '.main-nav a[href="/purchases"]');
-    await page.waitForSelector(`[data-order="${auction.id}"][data-status=delivered]`);
+    await page.waitForSelector(`[data-order="${auction.id}"][data-state=delivered]`);
     await b.shot(page, `sale-mine-${lang}-${width}`, { fullPage: true });
     for (const list of ['watching', 'bids']) {
       // Until it comes, the list before may stand there.
@@ -143,7 +143,7 @@ async function sold(title, seller, ann, bob) {
 async function decline({ page }) {
   await page.click(`${order} [data-step=decline]`);
   await page.click(b.at('yes'));
-  await page.waitForSelector(`${order}[data-stage=free]`);
+  await page.waitForSelector(`${order}[data-state=canceled]`);
 }
 
 for (const [lang, width, height, lost, offered] of [
@@ -172,7 +172,7 @@ for (const [lang, width, height, lost, offered] of [
     // The seller's list says how each of them stands.
     const openSale = async (auction, status, number = 1) => {
       await seller.page.goto(`${base}/sales?tab=orders`);
-      await seller.page.click(`[data-order="${auction.id}"][data-offer="${number}"][data-status=${status}] a`);
+      await seller.page.click(`[data-order="${auction.id}"][data-offer="${number}"][data-state=${status}] a`);
     };
     const offer = async (auction) => {
       await openSale(auction, 'canceled');
@@ -182,7 +182,7 @@ for (const [lang, width, height, lost, offered] of [
     };
     await offer(fan);
     // Bob still looks at the fan. It is his for what he named, not for what Ann would have paid.
-    await bob.page.waitForSelector(`${order}[data-stage=open][data-offer="2"]`);
+    await bob.page.waitForSelector(`${order}[data-state=awaiting_checkout][data-offer="2"]`);
     assert.match(await bob.page.textContent(order), /\b10,000/);
     await b.shot(bob.page, `chance-offered-${lang}-${width}`, { fullPage: true });
     await decline(bob);

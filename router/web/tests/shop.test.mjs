@@ -162,7 +162,7 @@ test(
     await page.fill('input[name=note]', '김민지');
     await step(page, 'report_payment');
     await seller.page.goto(url('/sales?tab=orders'));
-    await seller.page.click(`[data-order~="${show.lots[1]}"][data-status=payment_reported] a`);
+    await seller.page.click(`[data-order~="${show.lots[1]}"][data-state=payment_reported] a`);
     assert.equal(await seller.page.textContent(b.at('payment-note')), '김민지');
     assert.equal(
       await seller.page.locator('[data-milestone=paid].done, [data-action=ship]').count(),
@@ -171,7 +171,7 @@ test(
     );
     await look(seller.page, 'confirm');
     await translate(seller.page);
-    await b.strayTap(seller.page, '[data-status=awaiting_payment] [data-action=confirm_payment]', () =>
+    await b.strayTap(seller.page, '[data-state=awaiting_payment] [data-action=confirm_payment]', () =>
       step(seller.page, 'reject_payment'),
     );
     assert.equal(await seller.page.locator('[role=alertdialog]').count(), 0, 'the buttons have just moved');
@@ -186,7 +186,7 @@ test(
     await step(page, 'confirm_delivery');
 
     await page.click('.main-nav a[href="/purchases"]');
-    for (const lot of show.lots) await page.waitForSelector(`[data-order~="${lot}"][data-status=delivered]`);
+    for (const lot of show.lots) await page.waitForSelector(`[data-order~="${lot}"][data-state=delivered]`);
     await look(page, 'purchases');
     await seller.page.click('.main-nav a[href="/sales"]');
     const workbook = await download(seller, 'export-xlsx');
@@ -200,7 +200,7 @@ test(
     await stranger.page.goto(url(`/orders/${show.lots[0]}`));
     await stranger.page.getByText('Order not found').waitFor();
     await operator.page.goto(url('/staff?tab=orders'));
-    const row = operator.page.locator(`[data-sold="${show.lots[0]}"][data-status=delivered]`);
+    const row = operator.page.locator(`[data-sold="${show.lots[0]}"][data-state=delivered]`);
     assert.match(await row.textContent(), /Teapot.*Sora.*(민지|Minji)/);
     await look(operator.page, 'staff-orders');
     await row.locator('[data-verb=manage]').click();

@@ -1,16 +1,15 @@
 /** What an order says of a sale to one of those who bid. Pure. */
 import type { components } from './openapi';
 import { href } from './routes';
-import type { Order } from './types';
 
 /** As whoever looks is told of it. `null`: there is none that concerns them; `undefined`: not known yet. */
-export type Told = Order | null | undefined;
+export type Told = OrderPage | null | undefined;
 
 /** Whether a winner doesn't have the item after all: they let it go, didn't pay, or it couldn't be delivered. */
-export const hasLost = (order: Told, winner: string) => order !== undefined && (order === null || order.to !== winner || order.stage === 'free');
+export const hasLost = (order: Told, winner: string) => order !== undefined && (order === null || order.buyer.id !== winner || hasEnded(order));
 
 /** Whether it is theirs to pay though somebody else won. */
-export const isSecondChance = (order: Told, me: string | undefined): order is Order => order != null && order.to === me && order.stage === 'open' && order.offer > 1;
+export const isSecondChance = (order: Told, me: string | undefined): order is OrderPage => order != null && order.buyer.id === me && isPayable(order.state) && order.offer > 1;
 
 type Schemas = components['schemas'];
 export type OrderStatus = Schemas['OrderStatus'];
@@ -51,18 +50,36 @@ export const STATUS_GROUPS = {
 
 export const isUnpaid = (state: OrderState): boolean => (STATUS_GROUPS.unpaid as OrderState[]).includes(state);
 
+/** Whether the buyer can still check out or pay. */
+export const isPayable = (state: OrderState): boolean => state === 'awaiting_checkout' || state === 'awaiting_payment';
+
+/** The fields that tell which state a dispute has interrupted. */
+export type OrderCourse = Pick<OrderDetails, 'state' | 'cancel_reason' | 'held_by' | 'shipped_ms' | 'delivered_ms'>;
+
+/** An order's progress. It looks through a dispute, and any sale that has ended is `canceled`. */
+export function progressOf(order: OrderCourse): OrderStatus {
+  const { state } = order;
+  if (state === 'refund_due' || state === 'refunded') return 'canceled';
+  if (state !== 'disputed') return state;
+  // An old cancellation has no reason, but then nobody holds a payment either.
+  if (order.cancel_reason != null || order.held_by == null) return 'canceled';
+  if (order.delivered_ms != null) return 'delivered';
+  return order.shipped_ms == null ? 'paid' : 'shipped';
+}
+
+export const hasEnded = (order: OrderCourse): boolean => progressOf(order) === 'canceled';
+
 export type FollowUp = 'latest' | 'deadline' | 'offer' | 'relist';
 
 /**
  * What the seller's side can do besides the order's actions. `sale` is the lot's latest offer. An order that was migrated
  * from release 0.2.0 or earlier may have no deadline.
  */
-export function followUps(order: Pick<OrderPage, 'offer' | 'state' | 'role' | 'due_ms' | 'seller_active' | 'available_actions'>, sale: Pick<Order, 'offer'>): FollowUp[] {
+export function followUps(order: Pick<OrderPage, 'offer' | 'state' | 'role' | 'due_ms' | 'seller_active' | 'available_actions'>, sale: Pick<OrderRef, 'offer'>): FollowUp[] {
   if (sale.offer > order.offer) return ['latest'];
   const { state, due_ms: dueMs } = order;
-  const isPayable = state === 'awaiting_checkout' || state === 'awaiting_payment';
   const isEnded = state === 'canceled' || state === 'refund_due' || state === 'refunded';
-  const steps: FollowUp[] = isPayable && dueMs == null ? ['deadline'] : [];
+  const steps: FollowUp[] = isPayable(state) && dueMs == null ? ['deadline'] : [];
   if (!order.seller_active) return steps;
   if (order.available_actions.includes('offer')) steps.push('offer');
   if (isEnded && order.role === 'seller') steps.push('relist');
@@ -72,11 +89,11 @@ export function followUps(order: Pick<OrderPage, 'offer' | 'state' | 'role' | 'd
 export interface Milestone { name: 'won' | 'paid' | 'shipped' | 'delivered' | 'canceled' | 'refunded'; isDone: boolean; atMs: number | undefined }
 
 /** An order's timeline. A payment that the buyer has only reported does not count as paid. */
-export function milestones(order: Pick<OrderDetails, 'status' | 'state' | 'created_ms' | 'paid_ms' | 'shipped_ms' | 'delivered_ms'>): Milestone[] {
+export function milestones(order: OrderCourse & Pick<OrderDetails, 'created_ms' | 'paid_ms'>): Milestone[] {
   const times = [['won', order.created_ms], ['paid', order.paid_ms], ['shipped', order.shipped_ms], ['delivered', order.delivered_ms]] as const;
-  const reached = Math.max(0, times.findIndex(([name]) => name === order.status));
+  const reached = Math.max(0, times.findIndex(([name]) => name === progressOf(order)));
   const steps = times.map(([name, atMs], index): Milestone => ({ name, isDone: index <= reached, atMs: atMs ?? undefined }));
-  if (order.status !== 'canceled') return steps;
+  if (!hasEnded(order)) return steps;
   const refund: Milestone[] = order.state === 'refund_due' || order.state === 'refunded' ? [{ name: 'refunded', isDone: order.state === 'refunded', atMs: undefined }] : [];
   return [...steps.filter((step) => step.atMs !== undefined).map((step) => ({ ...step, isDone: true })), { name: 'canceled', isDone: true, atMs: undefined }, ...refund];
 }

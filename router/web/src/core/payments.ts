@@ -1,7 +1,7 @@
 /** The pure rules of paying and being paid: wallets, the progress of a charge, partial refunds and a seller's checklist. */
 import { parseMoney } from './money';
 import type { paths } from './openapi';
-import type { OrderPage, SellerSettings } from './order';
+import { hasEnded, type OrderCourse, type OrderPage, type SellerSettings } from './order';
 
 type Body<P extends keyof paths> = paths[P] extends {
   get: { responses: { 200: { content: { 'application/json': infer B } } } };
@@ -42,14 +42,11 @@ export function withParameter(path: string, name: string, value: string | undefi
 export type PaymentProgress =
   'checkout' | 'unpaid' | 'on_hold' | 'awaiting_tax' | 'charging' | 'failed' | 'reported' | 'paid' | 'canceled';
 
-export function paymentProgress({
-  state,
-  status,
-  charge,
-  payment_hold: hold,
-  tax,
-}: Pick<OrderPage, 'state' | 'status' | 'charge' | 'payment_hold' | 'tax'>): PaymentProgress {
-  if (status === 'canceled') return 'canceled';
+export function paymentProgress(
+  order: OrderCourse & Pick<OrderPage, 'charge' | 'payment_hold' | 'tax'>,
+): PaymentProgress {
+  const { state, charge, payment_hold: hold, tax } = order;
+  if (hasEnded(order)) return 'canceled';
   if (state === 'awaiting_checkout') return 'checkout';
   if (state === 'payment_reported') return 'reported';
   if (state !== 'awaiting_payment') return 'paid';

@@ -40,7 +40,6 @@ export type Good = Schemas['ItemMedia'];
 /** The work that makes one fit to be shown. */
 export type Job = Schemas['Job'];
 export type Bidder = Schemas['Bidder'];
-export type Order = Schemas['Order'];
 export type Mine = Schemas['MyAuction'];
 export type Account = Schemas['Account'];
 

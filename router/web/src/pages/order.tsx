@@ -4,12 +4,11 @@ import { useState } from 'preact/hooks';
 import { billedLots } from '../core/bill';
 import { trackingUrl } from '../core/carriers';
 import { isMember } from '../core/names';
-import { isUnpaid, milestones, offerInQuery, type OrderPage } from '../core/order';
+import { hasEnded, isPayable, isUnpaid, milestones, offerInQuery, type OrderPage, type OrderRef } from '../core/order';
 import { openReturn, wasReturned } from '../core/returns';
 import { href } from '../core/routes';
-import type { Order } from '../core/types';
 import { locale, money, t, when, withStrings } from '../i18n';
-import { getOrder, ignoreNotFound } from '../net/api';
+import { ignoreNotFound } from '../net/api';
 import { getOrderPage, getSellerSettings } from '../net/orders';
 import { arriving, hasAccount, type Hat, users } from '../net/session';
 import { useTitle } from '../state/chrome';
@@ -55,7 +54,7 @@ const LISTS = {
 interface Loaded {
   order: OrderPage;
   hat: Hat;
-  sale?: Order | undefined;
+  sale?: OrderRef | undefined;
 }
 
 /** A guest has separate buyer and seller identities, so both are tried. `null`: the order is not the user's. */
@@ -65,9 +64,9 @@ async function loadOrder(id: string, offer: number | undefined, signal: AbortSig
   for (const hat of hasAccount.value ? preferred.slice(0, 1) : preferred.filter((one) => users[one].value)) {
     const order = await getOrderPage(id, hat, { offer, signal }).catch(ignoreNotFound);
     if (!order) continue;
-    const needsSale =
-      order.role !== 'buyer' && ['awaiting_checkout', 'awaiting_payment', 'canceled'].includes(order.status);
-    return { order, hat, sale: needsSale ? await getOrder(id, hat) : undefined };
+    const needsSale = order.role !== 'buyer' && (isPayable(order.state) || hasEnded(order));
+    if (!needsSale) return { order, hat };
+    return { order, hat, sale: offer === undefined ? order : await getOrderPage(id, hat, { signal }) };
   }
   return null;
 }
@@ -139,7 +138,6 @@ function OrderBody({
     <div
       class="order-columns"
       data-testid="order-page"
-      data-status={order.status}
       data-state={order.state}
       data-offer={order.offer}
       data-role={order.role}
@@ -148,10 +146,10 @@ function OrderBody({
         <section class="panel stack order-status">
           <Status order={order} />
           <Timeline order={order} />
-          {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.status) && (
+          {order.role === 'seller' && order.payment_mode === 'direct' && isUnpaid(order.state) && (
             <InstructionsReminder />
           )}
-          {order.payment_note && isUnpaid(order.status) && (
+          {order.payment_note && isUnpaid(order.state) && (
             <dl class="facts pay-box">
               <dt>{t('order.note')}</dt>
               <dd data-testid="payment-note">{order.payment_note}</dd>

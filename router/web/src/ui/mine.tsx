@@ -5,7 +5,8 @@ import { hasLost, type Told } from '../core/order';
 import { href } from '../core/routes';
 import type { Auction } from '../core/types';
 import { money, t, tn } from '../i18n';
-import { getOrder, listHistory, listMine, problemOf } from '../net/api';
+import { listHistory, listMine, problemOf } from '../net/api';
+import { getOrderPage } from '../net/orders';
 import { useLooks } from '../state/looks';
 import { Cover } from './cover';
 import { Bookmark, Forward, Gavel } from './icons';
@@ -52,7 +53,7 @@ function Standing({ auction, me, hasBid }: { auction: Auction; me: string; hasBi
 function Won({ id, me }: { id: string; me: string }): VNode {
   const [order, setOrder] = useState<Told>(undefined);
   useEffect(() => {
-    getOrder(id, 'bidder').then(setOrder, (caught: unknown) => problemOf(caught).code === 'not_sold' && setOrder(null));
+    getOrderPage(id, 'bidder').then(setOrder, (caught: unknown) => problemOf(caught).code === 'not_sold' && setOrder(null));
   }, [id]);
   if (order === undefined) return <span class="badge">{t('outcome.sold')}</span>;
   return hasLost(order, me) ? <span class="badge">{t('standing.canceled')}</span> : <span class="badge good">{t('standing.won')}</span>;

@@ -1,38 +1,45 @@
 import { expect, it } from 'vitest';
 import { blankForm, checkForm } from '../draft';
-import { followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref } from '../order';
+import { followUps, hasLost, isSecondChance, mergeNewest, milestones, offerInQuery, orderHref, type OrderPage } from '../order';
 import { availableSteps, stepRequest } from '../ordersteps';
-import type { Order } from '../types';
 
-it.each<[string, Partial<Order> | null | undefined, boolean, boolean]>([
+const buyer = { id: 'me', name: '' };
+it.each<[string, Partial<OrderPage> | null | undefined, boolean, boolean]>([
   ['nobody knows yet', undefined, false, false],
   ['it went to somebody else', null, true, false],
-  ['so it did, and an operator looks', { to: 'bob', stage: 'open', offer: 2 }, true, false],
-  ['to be paid', { to: 'me', stage: 'open', offer: 1 }, false, false],
-  ['paid', { to: 'me', stage: 'held', offer: 1 }, false, false],
-  ['delivered', { to: 'me', stage: 'settled', offer: 1 }, false, false],
-  ['let go, and offered to nobody yet', { to: 'me', stage: 'free', offer: 1 }, true, false],
-  ['a second chance', { to: 'me', stage: 'open', offer: 2 }, false, true],
-  ['a second chance that is paid', { to: 'me', stage: 'held', offer: 2 }, false, false],
+  ['so it did, and an operator looks', { buyer: { id: 'bob', name: '' }, state: 'awaiting_checkout', offer: 2 }, true, false],
+  ['to be paid', { buyer, state: 'awaiting_payment', offer: 1 }, false, false],
+  ['paid', { buyer, state: 'paid', offer: 1 }, false, false],
+  ['delivered', { buyer, state: 'delivered', offer: 1 }, false, false],
+  ['let go, and offered to nobody yet', { buyer, state: 'canceled', offer: 1 }, true, false],
+  ['refunded', { buyer, state: 'refunded', offer: 1 }, true, false],
+  ['a second chance', { buyer, state: 'awaiting_checkout', offer: 2 }, false, true],
+  ['a second chance that is paid', { buyer, state: 'paid', offer: 2 }, false, false],
 ])('%s', (_, order, lost, chance) => {
-  expect(hasLost(order as Order, 'me')).toBe(lost);
-  expect(isSecondChance(order as Order, 'me')).toBe(chance);
+  expect(hasLost(order as OrderPage, 'me')).toBe(lost);
+  expect(isSecondChance(order as OrderPage, 'me')).toBe(chance);
 });
 
+const disputed = { state: 'disputed', held_by: 'seller', paid_ms: 2 } as const;
 it.each([
-  [{ status: 'payment_reported' }, ['won']],
-  [{ status: 'shipped', paid_ms: 2, shipped_ms: 3 }, ['won', 'paid', 'shipped']],
-  [{ status: 'delivered' }, ['won', 'paid', 'shipped', 'delivered']],
-  [{ status: 'canceled' }, ['won', 'canceled']],
-  [{ status: 'canceled', paid_ms: 2 }, ['won', 'paid', 'canceled']],
-  [{ status: 'canceled', state: 'refund_due', paid_ms: 2 }, ['won', 'paid', 'canceled']],
-  [{ status: 'canceled', state: 'refunded', paid_ms: 2 }, ['won', 'paid', 'canceled', 'refunded']],
+  [{ state: 'payment_reported' }, ['won']],
+  [{ state: 'shipped', paid_ms: 2, shipped_ms: 3 }, ['won', 'paid', 'shipped']],
+  [{ state: 'delivered' }, ['won', 'paid', 'shipped', 'delivered']],
+  [{ state: 'canceled' }, ['won', 'canceled']],
+  [{ state: 'canceled', paid_ms: 2 }, ['won', 'paid', 'canceled']],
+  [{ state: 'refund_due', paid_ms: 2 }, ['won', 'paid', 'canceled']],
+  [{ state: 'refunded', paid_ms: 2 }, ['won', 'paid', 'canceled', 'refunded']],
+  [disputed, ['won', 'paid']],
+  [{ ...disputed, shipped_ms: 3 }, ['won', 'paid', 'shipped']],
+  [{ ...disputed, shipped_ms: 3, delivered_ms: 4 }, ['won', 'paid', 'shipped', 'delivered']],
+  [{ ...disputed, cancel_reason: 'seller' }, ['won', 'paid', 'canceled']],
+  [{ state: 'disputed' }, ['won', 'canceled']],
 ] as const)('the timeline of %o has reached %o', (order, reached) => {
-  expect(milestones({ created_ms: 1, state: order.status, ...order }).filter(({ isDone }) => isDone).map(({ name }) => name)).toEqual(reached);
+  expect(milestones({ created_ms: 1, ...order }).filter(({ isDone }) => isDone).map(({ name }) => name)).toEqual(reached);
 });
 
 it('refreshes the first page without dropping or repeating later ones, and keeps each offer of a lot', () => {
-  const [old, changed] = [{ auction: 'b', offer: 2, status: 'paid' }, { auction: 'b', offer: 2, status: 'shipped' }];
+  const [old, changed] = [{ auction: 'b', offer: 2, state: 'paid' }, { auction: 'b', offer: 2, state: 'shipped' }];
   const [earlier, added] = [{ auction: 'b', offer: 1 }, { auction: 'c', offer: 1 }];
   expect(mergeNewest([old, earlier], [added, changed])).toEqual([added, changed, earlier]);
 });

@@ -65,8 +65,8 @@ it.each<[Partial<OrderPage>, string]>([
   [{ state: 'awaiting_payment', charge: { status: 'failed', reason: 'abandoned' } }, 'unpaid'],
   [{ state: 'payment_reported' }, 'reported'],
   [{ state: 'shipped' }, 'paid'],
-  [{ state: 'refunded', status: 'canceled' }, 'canceled'],
-  [{ state: 'disputed', status: 'canceled' }, 'canceled'],
+  [{ state: 'refunded' }, 'canceled'],
+  [{ state: 'disputed', cancel_reason: 'expired' }, 'canceled'],
 ])('reads %j as %s', (order, progress) => expect(paymentProgress(order as OrderPage)).toBe(progress));
 
 it('polls a charge less often the longer it takes, and a settled order never', () => {

@@ -31,7 +31,7 @@ it('adds up the pages of a tax report by currency and line', () => {
 
 it('does not ask a winner to pay while the tax is pending, and polls soon', () => {
   const tax = { status: 'pending', inclusive: false, liability: 'site', amount: 0, refunded: 0 } as const;
-  expect(paymentProgress({ state: 'awaiting_payment', status: 'awaiting_payment', tax })).toBe('awaiting_tax');
+  expect(paymentProgress({ state: 'awaiting_payment', tax })).toBe('awaiting_tax');
   expect(nextPollMs('awaiting_tax', 0)).toBe(1_000);
 });
 

@@ -1,6 +1,7 @@
 /** The next steps of an order. The server lists the actions that the user may take. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
+import { billedLots } from '../../core/bill';
 import { suggestedCarriers } from '../../core/carriers';
 import { type OrderActionRequest, type OrderPage } from '../../core/order';
 import { availableSteps, isPaymentStep, type Step, stepAmount, stepRequest } from '../../core/ordersteps';
@@ -245,7 +246,7 @@ function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: st
 
 function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
   const [heldBack, holdBack] = useState<string[]>([]);
-  const paid = order.state === 'paid' ? order.lots.filter(({ status }) => status === 'paid') : [];
+  const paid = order.state === 'paid' ? billedLots(order).filter(({ state }) => state === 'paid') : [];
   const submit = (event: Event) => {
     const value = submitted(event);
     const lots = paid.map(({ auction }) => auction).filter((id) => !heldBack.includes(id));

@@ -111,7 +111,7 @@ export function ParcelItems({ order }: { order: OrderPage }): VNode {
       ) : (
         <Totals
           subtotal={sum('amount')}
-          shipping={order.status === 'awaiting_checkout' ? undefined : sum('shipping_fee')}
+          shipping={order.state === 'awaiting_checkout' ? undefined : sum('shipping_fee')}
           currency={currency}
         />
       )}

@@ -46,8 +46,7 @@ export function CheckoutFlow(props: CheckoutProps): VNode {
   const load = () =>
     run(async () => {
       const order = await getOrderPage(id, 'bidder');
-      const isOpen =
-        order.available_actions.includes('checkout') && (order.status === 'awaiting_checkout' || isEditing);
+      const isOpen = order.available_actions.includes('checkout') && (order.state === 'awaiting_checkout' || isEditing);
       if (!isOpen) return setStart({ done: order });
       const quote = await getQuote(id, true);
       setStart({ quote, address: await startingAddress(quote), wasRefused: order.tax?.status === 'address_refused' });

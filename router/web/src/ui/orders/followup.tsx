@@ -1,12 +1,11 @@
 /** What a seller or an operator can do about a sale that is unpaid or has ended: a second-chance offer, a deadline, or a relisting. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { followUps, type NextOffer, orderHref, type OrderPage } from '../../core/order';
+import { followUps, type NextOffer, orderHref, type OrderPage, type OrderRef } from '../../core/order';
 import { href } from '../../core/routes';
-import type { Order } from '../../core/types';
 import { money, t } from '../../i18n';
-import { ignoreNotFound, takeOrder } from '../../net/api';
-import { getNextOffer, makeOffer } from '../../net/orders';
+import { ignoreNotFound } from '../../net/api';
+import { actOnOrder, getNextOffer, makeOffer } from '../../net/orders';
 import type { Hat } from '../../net/session';
 import { changeLot, showOfLot } from '../../net/studio';
 import { useSingleAction } from '../../state/action';
@@ -28,7 +27,7 @@ export function SellerFollowUp({
   onChange,
 }: {
   order: OrderPage;
-  sale: Order;
+  sale: OrderRef;
   hat: Hat;
   onChange: () => void;
 }): VNode {
@@ -62,8 +61,8 @@ export function SellerFollowUp({
         </a>
       )}
       {steps.includes('deadline') &&
-        button('due', t('order.setDue', { n: DUE_HOURS }), 'soft', () =>
-          run(() => takeOrder(auction, { step: 'due', hours: DUE_HOURS }, hat).then(onChange)),
+        button('deadline', t('order.setDue', { n: DUE_HOURS }), 'soft', () =>
+          run(() => actOnOrder(order, hat, { action: 'set_deadline', hours: DUE_HOURS }).then(onChange)),
         )}
       {steps.includes('offer') &&
         button('offer', t('order.offer'), '', () => run(async () => ask(await getNextOffer(auction, hat))))}

@@ -119,7 +119,6 @@ function OrderRow({ lead: order, orders, side }: ParcelRow<OrderDetails> & { sid
       class="item-row"
       data-order={orders.map((one) => one.auction).join(' ')}
       data-offer={order.offer}
-      data-status={order.status}
       data-state={order.state}
     >
       <span class="thumb">

@@ -1,6 +1,6 @@
 /** One lot's fees, tax, transfers and history. The rest of the order page is about its whole parcel. */
 import type { VNode } from 'preact';
-import type { OrderPage } from '../../core/order';
+import { hasEnded, type OrderPage } from '../../core/order';
 import { money, t } from '../../i18n';
 import type { Hat as SessionRole } from '../../net/session';
 import { Transfers } from '../payments/transfers';
@@ -10,7 +10,7 @@ import { TaxNotes } from './tax';
 export function LotDetails({ order, session }: { order: OrderPage; session: SessionRole }): VNode {
   return (
     <>
-      {order.role !== 'buyer' && order.commission > 0 && order.status !== 'canceled' && (
+      {order.role !== 'buyer' && order.commission > 0 && !hasEnded(order) && (
         <p class="hint" data-testid="commission">
           {t('order.commission', { amount: money(order.commission, order.currency) })}
         </p>

@@ -14,7 +14,7 @@ export function OtherWins({ order }: { order: OrderPage }): VNode | null {
     isOwed,
     order.amount_due,
   ]);
-  const others = quote?.lots.filter(({ status }) => status === 'awaiting_checkout') ?? [];
+  const others = quote?.lots.filter(({ state }) => state === 'awaiting_checkout') ?? [];
   if (!others[0]) return null;
   return (
     <p class="banner banner-action" data-testid="other-wins">

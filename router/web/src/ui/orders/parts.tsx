@@ -72,8 +72,8 @@ export function LotList({ lots, currency, hasLinks = true }: LotListProps): VNod
             ) : (
               <p class="clamp small">{lot.title}</p>
             )}
-            {lots.some(({ status }) => (status === 'paid') !== (lot.status === 'paid')) && (
-              <StatusBadge status={lot.status} />
+            {lots.some(({ state }) => (state === 'paid') !== (lot.state === 'paid')) && (
+              <StatusBadge status={lot.state} />
             )}
           </div>
           <span class="money">{money(lot.amount, currency)}</span>

@@ -1,7 +1,7 @@
 /** What an order says about its tax: that it is being calculated, or how much it is and who owes it. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { OrderPage } from '../../core/order';
+import { hasEnded, type OrderPage } from '../../core/order';
 import { jurisdictionName, toPercent } from '../../core/tax';
 import { locale, money, t } from '../../i18n';
 import { Waiting } from '../payments/parts';
@@ -29,7 +29,7 @@ export function TaxNotes({ order }: { order: OrderPage }): VNode {
   const { tax, commission_tax: commissionTax, currency } = order;
   return (
     <>
-      {commissionTax != null && order.status !== 'canceled' && (
+      {commissionTax != null && !hasEnded(order) && (
         <p class="hint" data-testid="commission-tax">
           {t('order.tax.commission', { amount: money(commissionTax, currency) })}
         </p>

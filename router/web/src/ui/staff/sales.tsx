@@ -113,7 +113,7 @@ function ActiveFilters({ filter, onChange }: FilterProps): VNode | null {
 
 function OrderRow({ order }: { order: OrderDetails }): VNode {
   return (
-    <tr data-sold={order.auction} data-status={order.status} data-state={order.state}>
+    <tr data-sold={order.auction} data-state={order.state}>
       <td class="staff-wide">
         <a class="clamp" href={href({ page: 'room', id: order.auction })}>
           {order.title}

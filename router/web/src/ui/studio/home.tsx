@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { parcelRows } from '../../core/bill';
 import { searchLots } from '../../core/lotsearch';
-import type { OrderDetails } from '../../core/order';
+import { type OrderDetails, progressOf } from '../../core/order';
 import { href } from '../../core/routes';
 import { lotNumber, type Show } from '../../core/show';
 import { groupOf, type ListingGroup, listingStatus, type ListingStatus, salesTotals } from '../../core/studio';
@@ -92,16 +92,17 @@ export function StudioHome({ seller }: { seller: string }): VNode {
     recent &&
     [...recent.filter((one) => !archived.some(({ id }) => id === one.id)), ...archived].map((auction) => {
       const show = shows?.find(({ lots }) => lots.some((lot) => lot.auction === auction.id));
+      const sale = latestOffer(sales, auction.id);
       return {
         auction,
         show,
         title: auction.title,
         label: (show && lotNumber(show, auction.id)) ?? null,
-        status: listingStatus(auction, show !== undefined, latestOffer(sales, auction.id)?.status),
+        status: listingStatus(auction, show !== undefined, sale && progressOf(sale)),
       };
     });
   const toHandle = parcelRows(
-    sales.filter(({ state, status }) => ['payment_reported', 'paid', 'refund_due'].includes(state ?? status)),
+    sales.filter(({ state }) => ['payment_reported', 'paid', 'refund_due'].includes(state)),
   ).length;
   return (
     <div class="studio-home">

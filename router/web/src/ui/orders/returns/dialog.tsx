@@ -2,6 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { suggestedCarriers } from '../../../core/carriers';
+import { billedLots } from '../../../core/bill';
 import type { OrderPage } from '../../../core/order';
 import { lotsFor, quotedRefund, type ReturnAction } from '../../../core/returns';
 import { money, t } from '../../../i18n';
@@ -95,7 +96,7 @@ function RefundQuote({ order, lots }: { order: OrderPage; lots: string[] }): VNo
   const quote = order.withdrawal_quote;
   if (!quote) return null;
   const refund = quotedRefund(quote, lots);
-  const cancels = order.lots.some(({ auction, status }) => status === 'paid' && lots.includes(auction));
+  const cancels = billedLots(order).some(({ auction, state }) => state === 'paid' && lots.includes(auction));
   return (
     <>
       <dl class="totals money" aria-live="polite">

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { trackingUrl } from '../../../core/carriers';
-import { orderHref, type OrderPage } from '../../../core/order';
+import { hasEnded, orderHref, type OrderPage } from '../../../core/order';
 import { refundable } from '../../../core/payments';
 import { openReturn, RETURN_ACTIONS, type ReturnAction } from '../../../core/returns';
 import { money, t, when } from '../../../i18n';
@@ -19,8 +19,9 @@ interface ReturnPanelProps {
   onChange: (order: OrderPage) => void;
 }
 
-function rightText({ withdrawal_days: days, withdraw_by_ms: byMs, withdrawal, status }: OrderPage): string {
-  if (days == null || withdrawal || status === 'canceled') return '';
+function rightText(order: OrderPage): string {
+  const { withdrawal_days: days, withdraw_by_ms: byMs, withdrawal } = order;
+  if (days == null || withdrawal || hasEnded(order)) return '';
   if (byMs == null) return t('returns.right.before', { days });
   return t(byMs > Date.now() ? 'returns.right.until' : 'returns.right.ended', { when: when(byMs) });
 }
@@ -88,7 +89,7 @@ function WithdrawalFacts({ order }: { order: OrderPage }): VNode | null {
       <dd>{order.title}</dd>
       <dt>{t('returns.requestedAt')}</dt>
       <dd>{fullDate(requestedMs)}</dd>
-      {(openReturn(order) || order.status === 'canceled') && (
+      {(openReturn(order) || hasEnded(order)) && (
         <>
           <dt>{t('returns.refund')}</dt>
           <dd class="money">{money(refundable(order), order.currency)}</dd>
@@ -122,8 +123,7 @@ function WithdrawalFacts({ order }: { order: OrderPage }): VNode | null {
 function NextStep({ order }: { order: OrderPage }): VNode | null {
   const stage = openReturn(order);
   const isDisputed = order.state === 'disputed';
-  if (order.withdrawal && isDisputed && order.status === 'canceled')
-    return <p class="banner bad">{t('returns.overdue')}</p>;
+  if (order.withdrawal && isDisputed && hasEnded(order)) return <p class="banner bad">{t('returns.overdue')}</p>;
   if (!stage) return null;
   const side = order.role === 'buyer' ? 'buyer' : 'seller';
   const address = order.return_address;
