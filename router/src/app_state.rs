@@ -16,6 +16,14 @@ use router_admin::{
     tokens::ApiTokens,
     webhooks::FailedWebhooks,
 };
+use router_auctions::{
+    AuctionsState,
+    bidders_api::{BiddersState, guest_bans, restrictions},
+    chat::{ModerationState, seller_screen::SellerScreen},
+    destinations::DestinationGate,
+    lists::{AuctionLists, MAX_CONCURRENT_PAGES},
+    live_ports::{StoredRemovals, StoredReservations, StoredShows, StoredUsers},
+};
 use router_audit::AuditLog;
 use router_auth::{
     Authorizer, Tokens,
@@ -44,13 +52,7 @@ use router_inbox::{
     mail::{Channels, SiteMailer},
 };
 use router_live::{
-    auctions::{
-        AuctionsState,
-        dispatch::BidDispatcher,
-        lists::{AuctionLists, MAX_CONCURRENT_PAGES},
-        submit::{CommandSubmitter, DestinationGate},
-    },
-    bidders_api::{BiddersState, guest_bans, restrictions},
+    auctions::{BidsState, dispatch::BidDispatcher, submit::CommandSubmitter},
     chat::service::ChatService,
     redis_sync::{self, RedisSync},
     room::Rooms,
@@ -156,11 +158,6 @@ macro_rules! wire {
     };
 }
 
-fn destination_gate(routes: &Arc<ShardRouter>, commerce: &Arc<commerce::Context>) -> Arc<DestinationGate> {
-    let source = wire!(StoredShippingFees: commerce);
-    Arc::new(DestinationGate::new(commerce.clone(), routes.clone(), source))
-}
-
 /// The services that several features share.
 pub(crate) struct Services {
     pub(crate) admission: Controller,
@@ -177,6 +174,9 @@ pub(crate) struct Services {
     pub(crate) uptime: Uptime,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) accounts: Arc<AccountStore>,
+    redactions: Arc<Redactions>,
+    destinations: Arc<DestinationGate>,
+    sellers: Arc<SellerScreen>,
     pub(crate) rooms: Arc<Rooms>,
     pub(crate) submitter: Arc<CommandSubmitter>,
     pub(crate) auction_lists: Arc<AuctionLists>,
@@ -243,6 +243,21 @@ fn shard_router(options: &Options, ports: &Ports, deadline: Duration) -> ShardRo
     )
 }
 
+fn api_token_verifier(commerce: &commerce::Context, limits: Arc<RateLimits>) -> ApiTokenVerifier {
+    let issued = Box::new(StoredTokens(commerce.records.clone()));
+    ApiTokenVerifier::new(issued, Box::new(move |peer| limits.check_api_token(peer)))
+}
+
+fn command_submitter(
+    rooms: &Arc<Rooms>,
+    destinations: &Arc<DestinationGate>,
+    commerce: &Arc<commerce::Context>,
+) -> Arc<CommandSubmitter> {
+    wire!(CommandSubmitter from rooms(options, routes, users): rooms, destinations;
+        reservations: wire!(StoredReservations: commerce), admission: Default::default(),
+        new_bidders: Default::default(), clock_bounds: Default::default())
+}
+
 impl Services {
     fn new(options: Options, orders: commerce::Options, ports: &Ports) -> Services {
         let options = Arc::new(options);
@@ -273,32 +288,28 @@ impl Services {
         ));
         let commerce = commerce_service.context().clone();
         Unlinker::install(&commerce, &options.providers, signer.clone(), accounts.clone(), egress);
-        let rooms = wire!(Rooms from ports(chats, redis):
-            options, routes, accounts, commerce, uptime; rooms: Default::default(),
-            redactions: Redactions::new(&commerce, &routes, &ports.chats, &ports.journal, ports.archive.clone()));
-        let attempts = limits.clone();
-        let verifier = ApiTokenVerifier::new(
-            Box::new(StoredTokens(commerce.records.clone())),
-            Box::new(move |peer| attempts.check_api_token(peer)),
-        );
+        let redactions = Redactions::new(&commerce, &routes, &ports.chats, &ports.journal, ports.archive.clone());
+        let rooms = wire!(Rooms from ports(chats, redis): options, routes, uptime;
+            users: wire!(StoredUsers: accounts), shows: wire!(StoredShows: commerce), rooms: Default::default(),
+            removals: wire!(StoredRemovals from options(chat_buffer_len): redactions));
+        let destinations = DestinationGate::new(commerce.clone(), routes.clone(), wire!(StoredShippingFees: commerce));
+        let sellers = Arc::new(SellerScreen::new(rooms.clone(), commerce.clone()));
         let tokens = Arc::new(Tokens::new(&options));
         Services {
             admission: ports.admission.clone(),
             map: ports.map.map(),
-            authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens; api_tokens: verifier),
+            authorizer: wire!(Authorizer from ports(accounts): options, routes, tokens;
+                api_tokens: api_token_verifier(&commerce, limits.clone())),
             tokens,
             providers: Arc::new(login::providers(&options.providers)),
             redis: ports.redis.clone(),
             draining: watch::Sender::new(false),
-            submitter: wire!(CommandSubmitter:
-                options, routes, accounts, rooms, commerce;
-                admission: Default::default(), new_bidders: Default::default(), clock_bounds: Default::default(),
-                destinations: destination_gate(&routes, &commerce)),
+            submitter: command_submitter(&rooms, &destinations, &commerce),
             auction_lists: wire!(AuctionLists:
                 options, routes;
                 active_list: Default::default(), closed_pages: Default::default(),
                 page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
-            chat: wire!(ChatService from ports(chats): routes, limits, audit, rooms; sellers: Default::default()),
+            chat: wire!(ChatService from ports(chats): routes, limits, rooms; policy: sellers.clone()),
             options,
             routes,
             limits,
@@ -307,6 +318,9 @@ impl Services {
             uptime,
             accounts,
             webhooks,
+            redactions,
+            destinations,
+            sellers,
             rooms,
             push,
             mailer,
@@ -330,6 +344,7 @@ pub(crate) struct Features {
     pub(crate) after_sale: Arc<AfterSaleState>,
     pub(crate) auctions: Arc<AuctionsState>,
     pub(crate) bidders: Arc<BiddersState>,
+    pub(crate) bids: Arc<BidsState>,
     pub(crate) books: Arc<BooksState>,
     pub(crate) export: Arc<ExportState>,
     pub(crate) extractors: ExtractorState,
@@ -338,6 +353,7 @@ pub(crate) struct Features {
     pub(crate) inbox: Arc<InboxState>,
     pub(crate) leftovers: Arc<Leftovers>,
     pub(crate) link_previews: Arc<LinkPreviews>,
+    pub(crate) moderation: Arc<ModerationState>,
     pub(crate) my_auctions: Arc<MyAuctionsState>,
     pub(crate) orders: Arc<OrdersState>,
     pub(crate) payments: Arc<PaymentsState>,
@@ -361,8 +377,7 @@ fn extractor_state(services: &Services) -> ExtractorState {
 }
 
 fn history_state(services: &Services, ports: &Ports) -> Arc<HistoryState> {
-    wire!(HistoryState from services(routes, limits, audit, accounts) from ports(archive, chats);
-        redactions: services.rooms.redactions.clone())
+    wire!(HistoryState from services(routes, limits, audit, accounts, redactions) from ports(archive, chats))
 }
 
 fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
@@ -421,7 +436,7 @@ fn topic_sources(
     TopicSources {
         media: router_media::item_media::topic::source(item_media.clone()),
         order: router_orders::topics::order::source(orders.clone()),
-        bidders: router_live::bidders_api::topic::source(orders.routes.clone()),
+        bidders: router_auctions::bidders_api::topic::source(orders.routes.clone()),
         account: social::account_topic::source(social.clone()),
         inbox: router_inbox::topics::inbox_source(inbox.clone()),
         summary: summary::source(social.clone(), services.rooms.clone(), services.auction_lists.clone()),
@@ -442,7 +457,7 @@ fn socket_state(
     let timeout = Duration::from_millis(services.options.deadline_ms);
     let show_feeds = Arc::new(ShowFeeds::new(feed::source(show_directory.clone()), timeout));
     wire!(SocketState
-        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, commerce, draining)
+        from services(options, routes, limits, tokens, authorizer, uptime, rooms, submitter, chat, draining)
         from ports(streams, admission): live_updates, show_feeds;
         sockets: AtomicUsize::new(0), address_sockets: Mutex::default(), read_pacing: Default::default(),
         refusal_log: RateLimiter::new(6, 6, 1, false),
@@ -459,12 +474,11 @@ impl AppState {
         let social = wire!(Social from services(options, routes, limits, audit, accounts, commerce);
             images: Default::default(), live_sellers: Default::default());
         let history = history_state(&services, &ports);
-        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, commerce):
+        let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, commerce, destinations):
             history; identities: router_orders::orders::IdentityCache::default(),
-            sale_terms: SharedCache::new(sale_terms::CAPACITY), failed_transfers: SharedCache::new(sale_terms::CAPACITY),
-            destinations: services.submitter.destinations.clone());
+            sale_terms: SharedCache::new(sale_terms::CAPACITY), failed_transfers: SharedCache::new(sale_terms::CAPACITY));
         let auctions = wire!(AuctionsState
-            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce)
+            from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce, destinations)
             from ports(chats, admin, media_jobs) from history(redactions);
             shipping_fees: wire!(StoredShippingFees from services(commerce)), lot_terms: orders.clone());
         let search = search_state(&services, &ports);
@@ -484,6 +498,7 @@ impl AppState {
                 api_tokens: wire!(ApiTokens from services(audit); records: services.commerce.records.clone())),
             after_sale: after_sale_state(&services),
             bidders: wire!(BiddersState from services(tokens): auctions),
+            bids: wire!(BidsState from services(routes, limits, submitter)),
             books: wire!(BooksState from services(limits, audit, accounts, commerce)),
             consistency: wire!(ConsistencyCheck from services(limits, audit);
                 commerce: services.commerce_service.clone()),
@@ -496,6 +511,8 @@ impl AppState {
             leftovers: leftovers(&services, &ports),
             link_previews: wire!(LinkPreviews:
                 social, site, show_directory, item_media; cache: SharedCache::new(link_previews::CAPACITY)),
+            moderation: wire!(ModerationState from services(routes, limits, audit, redactions, sellers)
+                from ports(chats)),
             my_auctions: wire!(MyAuctionsState from services(routes, accounts, rooms): orders),
             payments: wire!(PaymentsState from services(options, limits, tokens, audit, commerce)),
             probe: wire!(DependencyProbe from services(providers);
@@ -541,7 +558,7 @@ impl AppState {
         erased::spawn(restrictions::poll(Arc::downgrade(&self.bidders), restrictions_interval));
         let revocations_interval = Duration::from_millis(services.options.intervals.revocations_poll_ms);
         let (commerce, tokens) = (Arc::downgrade(&services.commerce), services.tokens.clone());
-        let redactions = Arc::downgrade(&services.rooms.redactions);
+        let redactions = Arc::downgrade(&services.redactions);
         erased::spawn(redactions::scrub(redactions.clone(), services.redis.chat_cache()));
         let cursors = tokio::sync::watch::Sender::new(None);
         erased::spawn(redactions::follow(

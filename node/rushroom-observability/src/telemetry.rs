@@ -26,8 +26,8 @@ use tracing_subscriber::{Layer as _, Registry};
 #[rustfmt::skip]
 const TRACED_CRATES: &[&str] = &[
     "client", "raft_store", "sfu",
-    "router", "router_accounts", "router_admin", "router_audit", "router_auth", "router_books", "router_core",
-    "router_ephemeral", "router_history", "router_inbox", "router_live", "router_media", "router_orders",
+    "router", "router_accounts", "router_admin", "router_auctions", "router_audit", "router_auth", "router_books",
+    "router_core", "router_ephemeral", "router_history", "router_inbox", "router_live", "router_media", "router_orders",
     "router_outbound", "router_shows", "router_site", "router_socket", "router_users", "router_watch",
     "rushroom", "rushroom_admin", "rushroom_app", "rushroom_cli", "rushroom_config", "rushroom_metrics",
     "rushroom_observability", "rushroom_rpc", "rushroom_storage", "rushroom_tasks", "rushroom_tls",

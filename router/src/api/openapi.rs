@@ -322,7 +322,7 @@ pub(super) async fn serve() -> impl axum::response::IntoResponse {
 mod tests {
     use super::*;
     use ::api::admin::MapChangeRequest;
-    use router_live::auctions::bidders;
+    use router_auctions::bidders;
 
     /// Makes API changes visible in diffs. `OPENAPI=write cargo test -p router openapi` regenerates the files.
     #[test]

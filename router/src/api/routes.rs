@@ -5,6 +5,7 @@ use crate::app_state::Features;
 use axum::Router;
 use router_accounts::AccountRoutes;
 use router_admin::AdminRoutes;
+use router_auctions::AuctionRoutes;
 use router_auth::route_state::ExtractorState;
 use router_books::BookRoutes;
 use router_core::http::route_table::{RouteGroups, RouteTable, mount};
@@ -46,11 +47,13 @@ macro_rules! feature_crates {
 feature_crates! {
     HistoryRoutes { history: history }
     PushRoutes { push: services.push }
-    LiveRoutes { auctions: auctions, bidders: bidders, chat: services.chat }
+    LiveRoutes { bids: bids }
+    AuctionRoutes { auctions: auctions, bidders: bidders, moderation: moderation }
     MediaRoutes { hls: hls, item_media: item_media, recordings: recordings, video: video }
     SiteRoutes { site: site, social: social }
     ShowRoutes {
-        auctions: auctions, chat: services.chat, public_pages: public_pages, search: search, shows: shows, video: video
+        auctions: auctions, moderation: moderation, public_pages: public_pages, search: search, shows: shows,
+        video: video
     }
     OrderRoutes { after_sale: after_sale, orders: orders, payments: payments }
     BookRoutes { books: books }

@@ -23,11 +23,11 @@ pub use routes::AccountRoutes;
 use auction::Id;
 use commerce::{Context, orders::guests::party_ids};
 use marketplace::account::{Account, AccountOp};
+use router_auctions::AuctionsState;
 use router_audit::AuditLog;
 use router_auth::{Authorizer, Tokens, login::ProviderEntry, rate_limits::RateLimits, signer::Signer};
 use router_core::{http::problem::Problem, options::Options, routing::ShardRouter, util::time::wall_ms};
 use router_ephemeral::redis_state::RedisState;
-use router_live::auctions::AuctionsState;
 use router_site::social::Social;
 use router_users::{
     account_store::AccountStore,

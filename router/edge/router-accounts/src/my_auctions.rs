@@ -11,6 +11,7 @@ use axum::{
 };
 use futures_util::{StreamExt, stream};
 use marketplace::account::{AccountOp, AuctionRef, Relations};
+use router_auctions::queries::auction_body;
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     dto::AuctionBody,
@@ -24,7 +25,7 @@ use router_core::{
     routing::{RouteError, ShardRouter},
     util::ids::is_rehearsal,
 };
-use router_live::{auctions::queries::auction_body, room::Rooms};
+use router_live::room::Rooms;
 use router_orders::orders::OrdersState;
 use router_users::account_store::AccountStore;
 use serde::{Deserialize, Serialize};

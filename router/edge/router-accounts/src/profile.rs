@@ -305,7 +305,7 @@ pub(crate) async fn administer(
     }
     commerce::inbox::staff::enroll(&state.commerce, &target_id, account.rights).await;
     if let Some(blocked) = blocked {
-        router_live::auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
+        router_auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
     }
     Ok(axum::Json(AccountBody::from(&*account)))
 }

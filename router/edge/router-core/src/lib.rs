@@ -5,6 +5,7 @@
 
 pub mod audit_text;
 pub mod bid_stats;
+pub mod chat_update;
 pub mod dto;
 pub mod frames;
 pub mod http;

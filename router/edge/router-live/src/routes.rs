@@ -1,81 +1,20 @@
-//! The routes of auctions, their bidders and their chat.
+//! The routes of bids.
 
-use crate::{auctions::AuctionsState, bidders_api::BiddersState, chat::service::ChatService};
+use crate::auctions::{BidsState, bids, standing};
 use router_core::http::route_table::{RouteTable, mount};
-use utoipa_axum::{router::OpenApiRouter, routes};
+use utoipa_axum::routes;
 
 router_auth::feature_routes! {
     /// The state of this crate's handlers.
     pub struct LiveRoutes {
-        auctions: AuctionsState,
-        bidders: BiddersState,
-        chat: ChatService,
+        bids: BidsState,
     }
     routes = table;
 }
 
-type Routes = OpenApiRouter<RouteState>;
-
 fn table() -> RouteTable<RouteState> {
     RouteTable {
-        sharded: auction_routes().merge(chat_routes()).merge(bidder_routes()),
+        sharded: mount(vec![routes!(bids::bid), routes!(standing::get)]),
         ..RouteTable::default()
     }
-}
-
-/// Routes that read and run an auction.
-fn auction_routes() -> Routes {
-    use crate::auctions::{bidders, commands, pre_bids, queries, standing};
-    mount(vec![
-        routes!(queries::list),
-        routes!(queries::get),
-        routes!(queries::events),
-        routes!(queries::export),
-        routes!(commands::create),
-        routes!(commands::edit),
-        routes!(commands::delete),
-        routes!(commands::schedule),
-        routes!(commands::start),
-        routes!(commands::resume),
-        routes!(commands::pause),
-        routes!(commands::extend),
-        routes!(commands::cancel),
-        routes!(commands::bid),
-        routes!(pre_bids::get),
-        routes!(pre_bids::place),
-        routes!(pre_bids::withdraw),
-        routes!(bidders::list),
-        routes!(bidders::request_approval),
-        routes!(bidders::set_status),
-        routes!(bidders::remove_bids),
-        routes!(standing::get),
-    ])
-}
-
-/// Routes for an auction's chat and its moderation.
-fn chat_routes() -> Routes {
-    use crate::{
-        auctions::queries,
-        chat::{moderation, seller_lists},
-    };
-    mount(vec![
-        routes!(queries::chat),
-        routes!(moderation::settings),
-        routes!(moderation::moderate),
-        routes!(seller_lists::get),
-        routes!(seller_lists::change),
-    ])
-}
-
-/// Routes for bidder levels, strikes and bans of guests.
-fn bidder_routes() -> Routes {
-    use crate::bidders_api::{guest_bans, standing};
-    mount(vec![
-        routes!(standing::rules),
-        routes!(standing::own_record),
-        routes!(standing::any_record),
-        routes!(standing::clear_strikes),
-        routes!(guest_bans::ban),
-        routes!(guest_bans::unban),
-    ])
 }

@@ -1,23 +1,28 @@
 //! A regression guard for the edge's allocations per WebSocket bid. `chaos-sim --scenario bid-cost` covers the shards.
+//!
+//! The counts include the fake cluster's. Each budget is the actual count, rounded up, so that a further allocation for
+//! every bid, such as a port's boxed future, exceeds it.
 
-use router_testkit::harness::TestEdge;
+use auction::{Currency, Id, Rights};
+use reqwest::Method;
+use router::{BidderPolicy, Options};
+use router_testkit::harness::{TestEdge, TestUser, item, options};
+use serde_json::json;
+use site_types::destination::Destination;
 use std::{alloc::System, sync::Arc};
 use testkit::allocations::{self, Counting};
 
 #[global_allocator]
 static ALLOCATOR: Counting<System> = Counting(System);
 
-/// About a tenth above the actual count, which includes the fake cluster's.
-const ALLOCATIONS_PER_BID_MAX: u64 = 19;
 const BIDS: u64 = 200;
+const HOUR_MS: u64 = 3_600_000;
 
+/// Lets two users bid in turn on the lot `tea`.
+///
 /// The edge runs on the test's thread and the clients on another, so that only the edge's allocations count.
-#[tokio::test]
-async fn a_socket_bid_stays_within_its_allocation_budget() {
-    let kit = Arc::new(TestEdge::new().await);
-    let seller = kit.guest("seller").await;
-    let bidders = [kit.guest("bidder").await, kit.guest("bidder").await];
-    kit.live(&seller, "tea").await;
+async fn assert_allocations_per_bid(kit: TestEdge, bidders: [TestUser; 2], budget: u64) {
+    let kit = Arc::new(kit);
     let edge = kit.clone();
     let clients = async move {
         let mut sockets = [
@@ -36,9 +41,58 @@ async fn a_socket_bid_stays_within_its_allocation_budget() {
     };
     let before = allocations::count();
     tokio::task::spawn_blocking(run_clients).await.unwrap();
-    let per_bid = (allocations::count() - before) / BIDS;
+    let total = allocations::count() - before;
+    println!("MEASURED {budget} {total}");
     assert!(
-        (1..=ALLOCATIONS_PER_BID_MAX).contains(&per_bid),
-        "{per_bid} allocations per bid"
+        (BIDS..=budget * BIDS).contains(&total),
+        "{total} allocations for {BIDS} bids"
     );
+}
+
+#[tokio::test]
+async fn a_socket_bid_stays_within_its_allocation_budget() {
+    let kit = TestEdge::new().await;
+    kit.live(&kit.guest("seller").await, "tea").await;
+    let bidders = [kit.guest("bidder").await, kit.guest("bidder").await];
+    assert_allocations_per_bid(kit, bidders, 19).await;
+}
+
+/// Such a bid is checked against the lot's destinations, and added to the bidder's index.
+#[tokio::test]
+async fn a_bid_of_an_account_with_an_address_stays_within_its_allocation_budget() {
+    let kit = TestEdge::new().await;
+    kit.live(&kit.guest("seller").await, "tea").await;
+    let bidders = ["ann", "bob"].map(|name| {
+        let id = kit.member(name).id;
+        let (account, rights) = (Id::parse(&id).unwrap(), Rights::MEMBER.and(Rights::BIDDER));
+        let ships_to = Some(Destination::new("KR", "63122"));
+        let minted = kit
+            .edge
+            .tokens()
+            .mint_with_destination(&account, name, rights, 0, ships_to, HOUR_MS);
+        TestUser {
+            token: minted.unwrap().0,
+            id,
+        }
+    });
+    assert_allocations_per_bid(kit, bidders, 20).await;
+}
+
+/// Such a bid first commits its reservation.
+#[tokio::test]
+async fn a_new_bidders_bid_stays_within_its_allocation_budget() {
+    let kit = TestEdge::with(Options {
+        bidders: BidderPolicy {
+            new_bidder_limits: vec![(Currency(*b"KRW"), 1_000_000)],
+            ..BidderPolicy::default()
+        },
+        ..options()
+    })
+    .await;
+    let (seller, mut lot) = (kit.guest("seller").await, item("tea"));
+    lot["bidder_level"] = json!("anyone");
+    kit.ok(Method::POST, "auctions", &seller, lot).await;
+    kit.ok(Method::POST, "auctions/tea/start", &seller, json!({})).await;
+    let bidders = ["ann", "bob"].map(|name| kit.member(name));
+    assert_allocations_per_bid(kit, bidders, 500).await;
 }

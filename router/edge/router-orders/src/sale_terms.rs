@@ -5,6 +5,7 @@ use auction::{AuctionView, Phase};
 use axum::extract::State;
 use commerce::orders::{model, terms};
 use commerce::shipping::{Fees, RateTable};
+use router_auctions::ports::LotTerms;
 use router_auth::{Caller, visibility::read_visible};
 use router_core::{
     http::{
@@ -14,7 +15,6 @@ use router_core::{
     ports::Freshness,
     viewer_state::{SaleTax, SaleTerms, ShippingArea},
 };
-use router_live::auctions::ports::LotTerms;
 use router_users::seller_bodies::tax_liability;
 use std::{sync::Arc, time::Duration};
 

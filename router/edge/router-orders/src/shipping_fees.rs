@@ -1,11 +1,11 @@
-//! Gives live auctions access to a lot's shipping fees.
+//! Gives auctions access to a lot's shipping fees.
 
 use auction::AuctionView;
 use commerce::{
     Context, Result,
     orders::terms::{self, CapFees},
 };
-use router_live::auctions::ports::{LotShipping, ShippingFees};
+use router_auctions::ports::{LotShipping, ShippingFees};
 use std::sync::Arc;
 
 /// The fees in the seller's partition.

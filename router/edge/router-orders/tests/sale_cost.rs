@@ -3,7 +3,7 @@
 use auction::Id;
 use reqwest::Method;
 use router::ports::Records as _;
-use router_live::auctions::new_id::{IdKind, new_id};
+use router_auctions::new_id::{IdKind, new_id};
 use router_testkit::{
     harness::{TestEdge, TestUser, item, send_json},
     shop::address,

@@ -1,8 +1,8 @@
 //! The routes of shows, search and the public pages.
 
 use crate::{public_pages::PublicPagesState, search::SearchState, shows::ShowsState};
+use router_auctions::{AuctionsState, chat::ModerationState};
 use router_core::http::route_table::{RouteTable, mount};
-use router_live::{auctions::AuctionsState, chat::service::ChatService};
 use router_media::video::VideoState;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -10,7 +10,7 @@ router_auth::feature_routes! {
     /// The state of this crate's handlers.
     pub struct ShowRoutes {
         auctions: AuctionsState,
-        chat: ChatService,
+        moderation: ModerationState,
         public_pages: PublicPagesState,
         search: SearchState,
         shows: ShowsState,

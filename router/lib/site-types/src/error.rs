@@ -162,6 +162,12 @@ pub enum ShowRefusal {
     TooMany(usize),
 }
 
+/// The error for an id that names no show.
+#[must_use]
+pub fn no_such_show() -> Error {
+    Error::NotFound("there is no such show".into())
+}
+
 impl Error {
     /// An invalid field.
     pub fn invalid(field: &str, why: impl Into<String>) -> Error {

@@ -127,8 +127,8 @@ pub struct ReserveBid {
 impl ReserveBid {
     /// Whether the amount is reserved. If it does not fit, the bidder's other reservations are corrected first.
     #[erased::boxed]
-    pub async fn send(&self, cx: &Context) -> Result<bool> {
-        let Reserved::Refused(held) = cx.call(self).await? else {
+    pub async fn send(self, cx: &Context) -> Result<bool> {
+        let Reserved::Refused(held) = cx.call(&self).await? else {
             return Ok(true);
         };
         let reviews: Vec<_> = held.into_iter().map(|seen| review(cx, &self.bidder, seen)).collect();
@@ -140,7 +140,7 @@ impl ReserveBid {
         }
         let bidder = self.bidder.clone();
         cx.call(&CorrectReservations { bidder, corrections }).await?;
-        Ok(matches!(cx.call(self).await?, Reserved::Granted))
+        Ok(matches!(cx.call(&self).await?, Reserved::Granted))
     }
 
     /// Each currency contributes its share of its own limit.

@@ -11,6 +11,8 @@ mod tests;
 
 pub use read::find;
 
+pub use commerce_types::error::no_such_show;
+
 use super::model::Show;
 use auction::Id;
 use chain::{ChainDigest, LotChain, LotRecord};
@@ -116,12 +118,6 @@ impl RecordKind for SellerShow {
     const EXPORT: Export = Export::Omitted("an index of the shows");
     const ERASURE: Erasure = Erasure::Delete;
     const RETENTION: Retention = Retention::UntilDeleted;
-}
-
-/// The error for an id that names no show.
-#[must_use]
-pub fn no_such_show() -> Error {
-    Error::NotFound("there is no such show".into())
 }
 
 /// Reads a show that must exist.

@@ -3,9 +3,9 @@
 use crate::profile;
 use auction::Id;
 use marketplace::account::{AuctionRef, Relations};
+use router_auctions::bidders_api::standing::BidderRecord;
 use router_core::records::OwnChatRecord;
 use router_inbox::{activity, email_settings::EmailSettings};
-use router_live::bidders_api::standing::BidderRecord;
 use router_orders::orders::SaleSummary;
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},

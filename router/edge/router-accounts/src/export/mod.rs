@@ -23,6 +23,7 @@ use commerce::{
 use dto::{BidBody, ExportBody, ExportedPhoto, ExportedRecord, RelatedAuctionBody, WaitingPreBid};
 use futures_util::{StreamExt, stream};
 use marketplace::account::{Account, AccountOp, AuctionRef, Relations};
+use router_auctions::{bidders_api::standing::BidderRecord, lists::AuctionLists};
 use router_auth::TokenUser;
 use router_core::{
     http::problem::{Problem, Problems},
@@ -33,7 +34,6 @@ use router_core::{
 };
 use router_history::{HistoryState, archive_unavailable};
 use router_inbox::{activity, email_settings::EmailSettings};
-use router_live::{auctions::lists::AuctionLists, bidders_api::standing::BidderRecord};
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},
     orders::{OrdersState, settings::SellerSettings},

@@ -16,6 +16,7 @@ use futures_util::{StreamExt as _, stream};
 use marketplace::topic::Topic;
 use open_auctions::OpenAuctions;
 use placement::NodeId;
+use router_auctions::lists::AuctionLists;
 use router_core::{
     frames::{ServerFrame, encode},
     http::problem::Problem,
@@ -23,7 +24,7 @@ use router_core::{
     util::shared_cache::SharedCache,
 };
 use router_inbox::activity::unread_counts;
-use router_live::{auctions::lists::AuctionLists, room::Rooms};
+use router_live::room::Rooms;
 use router_site::social::{
     Social,
     live_sellers::{self, AlertsGuard},

@@ -7,12 +7,13 @@ use super::{
 use crate::my_auctions::read_view;
 use auction::{Id, Phase};
 use futures_util::future::join_all;
+use router_auctions::lists::AuctionLists;
 use router_core::{
     http::problem::Problem,
     routing::RouteError,
     util::{shared_cache::SharedCache, time::wall_ms},
 };
-use router_live::{auctions::lists::AuctionLists, room::Rooms};
+use router_live::room::Rooms;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 const MAX_AGE: Duration = Duration::from_secs(10);

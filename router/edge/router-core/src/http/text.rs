@@ -1,8 +1,10 @@
-//! Validation of the text fields in request bodies. Each error is a 422 that names its field.
+//! Validation of the texts and amounts in request bodies. Each error is a 422 that names its field.
 
 use super::problem::Problem;
+use crate::dto::Amount;
 use crate::util::text::{checked_block, checked_line};
 use auction::Reason;
+use auction::money::{MONEY_MAX, Money};
 
 pub fn invalid(field: &str, cause: &str) -> Problem {
     Problem::reason(Reason::Invalid).with_field(field, cause)
@@ -25,6 +27,17 @@ pub fn text_block(field: &str, text: &str, max_chars: usize) -> Result<String, P
 /// Trims and validates one line of text.
 pub fn text_line(field: &str, text: &str, max_chars: usize, is_required: bool) -> Result<String, Problem> {
     checked_line(text, max_chars, is_required).map_err(|cause| invalid_text(field, &cause, text.trim(), max_chars))
+}
+
+/// Refuses an amount above the supported maximum.
+pub fn money(field: &str, amount: Amount) -> Result<Money, Problem> {
+    match amount {
+        Amount::Valid(amount) => Ok(amount),
+        Amount::TooBig => Err(Problem {
+            limit: Some(Box::new(MONEY_MAX)),
+            ..Problem::reason(Reason::TooBig).with_field(field, "at most 10^15")
+        }),
+    }
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@
 
 use super::submit::{CommandSubmitter, Screening, bid_span, shed};
 use auction::{AuctionId, Command, Id, Reply, ReplySink, ReplyTo, Verdict};
-use commerce_types::shipping::Destination;
 use parking_lot::{Mutex, RwLock};
 use placement::ShardId;
 use router_core::{
@@ -27,6 +26,7 @@ use router_core::{
         bid_queue::{Admission, Permit, QueuedBid},
     },
 };
+use site_types::destination::Destination;
 use std::{
     collections::{HashMap, VecDeque},
     sync::{Arc, Once, Weak},
@@ -112,7 +112,7 @@ impl<R: VerdictReceiver> BidDispatcher<R> {
     pub fn send(self: &Arc<Self>, mut command: Command, destination: Option<&Destination>, receiver: R) {
         let (submitter, span, started) = (&self.submitter, bid_span(&command), Instant::now());
         let shard = submitter.routes.shard_of(&command.auction);
-        let is_allowed = submitter.destinations.allows(&command.auction, destination);
+        let is_allowed = submitter.ships_to(&command.auction, destination);
         let screening = Screening::apply(is_allowed, &mut command.actor);
         submitter.prepare(shard, &mut command);
         let bid = Bid {

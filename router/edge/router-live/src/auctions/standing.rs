@@ -2,7 +2,7 @@
 //!
 //! An open room answers for its audience. The leading bidder needs a quorum read, and so does any caller without a room.
 
-use super::AuctionsState;
+use super::BidsState;
 use crate::room::{Room, Rooms};
 use auction::{AuctionView, Id, Outcome, Phase, Standing};
 use axum::extract::State;
@@ -50,7 +50,7 @@ pub async fn of_viewer(rooms: &Rooms, room: &Room, user: &Id) -> Result<OwnStand
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/standing", tag = "standing", params(("id" = String, Path)),
     responses((status = 200, body = OwnStanding), Problems<401, 404, 409>))]
 pub(crate) async fn get(
-    State(state): State<Arc<AuctionsState>>,
+    State(state): State<Arc<BidsState>>,
     AuctionPath(auction): AuctionPath,
     Caller(user): Caller,
 ) -> Result<axum::Json<OwnStanding>, Problem> {

@@ -5,19 +5,19 @@
 //! `dispatch` runs the same steps for a WebSocket's bids, without a future.
 
 mod clock_bounds;
-mod destinations;
 mod new_bidders;
+mod screening;
 
 pub use clock_bounds::ClockBounds;
-pub use destinations::DestinationGate;
-pub(super) use destinations::Screening;
 pub use new_bidders::NewBidderGate;
+pub use screening::Screening;
 
-use crate::room::Rooms;
+use crate::{
+    ports::{BidReservations, LotDestinations, UserDirectory},
+    room::Rooms,
+};
 use admission::Busy;
 use auction::{Action, AuctionId, Command, FIRST_SENT_BACKDATE_MS, Id, Money, ShardTime, Verdict};
-use commerce_core::context::Context;
-use commerce_types::shipping::Destination;
 use placement::ShardId;
 use router_core::{
     bid_stats::{self, BidOutcome},
@@ -29,7 +29,7 @@ use router_core::{
         bid_queue::{Admission, AdmissionControl},
     },
 };
-use router_users::account_store::AccountStore;
+use site_types::destination::Destination;
 use std::{sync::Arc, time::Instant};
 use tracing::{Instrument, Span};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
@@ -68,12 +68,12 @@ pub(super) fn shed(busy: Busy) -> Problem {
 pub struct CommandSubmitter {
     pub options: Arc<Options>,
     pub routes: Arc<ShardRouter>,
-    pub accounts: Arc<AccountStore>,
+    pub users: Arc<dyn UserDirectory>,
     pub rooms: Arc<Rooms>,
     pub admission: AdmissionControl,
-    pub commerce: Arc<Context>,
+    pub reservations: Arc<dyn BidReservations>,
     pub new_bidders: NewBidderGate,
-    pub destinations: Arc<DestinationGate>,
+    pub destinations: Arc<dyn LotDestinations>,
     pub clock_bounds: ClockBounds,
 }
 
@@ -102,11 +102,16 @@ impl CommandSubmitter {
         }
         let started = Instant::now();
         let (who, auction) = (command.actor.id.clone(), command.auction.clone());
-        let is_allowed = self.destinations.allows(&auction, destination.as_ref());
+        let is_allowed = self.ships_to(&auction, destination.as_ref());
         let screening = Screening::apply(is_allowed, &mut command.actor);
         let verdict = screening.explain(self.submit(command).instrument(span.clone()).await);
         self.record_bid(&who, &auction, &verdict, &span, started);
         verdict
+    }
+
+    /// A bidder without a destination passes.
+    pub(super) fn ships_to(&self, lot: &AuctionId, destination: Option<&Destination>) -> bool {
+        destination.is_none_or(|destination| self.destinations.ships_to(lot, destination))
     }
 
     /// Records a bid's outcome in the metrics, its trace and the bidder's index.
@@ -120,7 +125,7 @@ impl CommandSubmitter {
     ) {
         let (outcome, code) = classify(verdict.as_ref());
         if outcome == BidOutcome::Accepted {
-            self.accounts.index_bid(bidder, auction);
+            self.users.index_bid(bidder, auction);
         }
         span.record("outcome", code);
         self.count_bid(auction, outcome, code, started);
@@ -134,7 +139,7 @@ impl CommandSubmitter {
 
     /// Returns a bid's verdict if this edge can already determine it. Under load, most bids are too low on arrival.
     pub fn local_verdict(&self, command: &Command, destination: Option<&Destination>) -> Option<Verdict> {
-        if !self.destinations.allows(&command.auction, destination) {
+        if !self.ships_to(&command.auction, destination) {
             return None;
         }
         let started = Instant::now();
@@ -142,7 +147,7 @@ impl CommandSubmitter {
         let (outcome, code) = classify(Ok(&verdict));
         if outcome == BidOutcome::Accepted {
             // This is a retry. The edge that took the first attempt may have died before it updated the index.
-            self.accounts.index_bid(&command.actor.id, &command.auction);
+            self.users.index_bid(&command.actor.id, &command.auction);
         }
         self.count_bid(&command.auction, outcome, code, started);
         Some(verdict)

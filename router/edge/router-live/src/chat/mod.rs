@@ -1,6 +1,4 @@
-//! The edge's side of chat: posting and moderation. `router_ephemeral::chat` sequences the messages at the leader.
+//! The edge's side of posting to a chat. `router_ephemeral::chat` sequences the messages at the leader.
 
-pub mod moderation;
-pub(crate) mod seller_lists;
-pub mod seller_screen;
+pub mod names;
 pub mod service;

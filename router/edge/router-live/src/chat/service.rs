@@ -1,9 +1,10 @@
 //! The edge's side of chat: rejects a message if it can, and otherwise forwards it to the leader that sequences it.
 
-use super::seller_screen::SellerScreen;
-use crate::room::{ChatRefusal, Rooms};
+use crate::{
+    ports::ChatPolicy,
+    room::{ChatRefusal, Rooms},
+};
 use auction::AuctionId;
-use router_audit::AuditLog;
 use router_auth::{rate_limits::RateLimits, text::CleanText};
 use router_core::{
     http::problem::{EdgeCode, Problem},
@@ -12,14 +13,13 @@ use router_core::{
 };
 use std::sync::Arc;
 
-/// Posts chat messages. Also the state of the moderation endpoints.
+/// Posts chat messages.
 pub struct ChatService {
     pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
-    pub audit: AuditLog,
     pub chats: Arc<dyn Chats>,
     pub rooms: Arc<Rooms>,
-    pub sellers: SellerScreen,
+    pub policy: Arc<dyn ChatPolicy>,
 }
 
 impl ChatService {
@@ -40,8 +40,8 @@ impl ChatService {
             ChatRefusal::SlowMode => Problem::edge(EdgeCode::SlowMode),
             ChatRefusal::Rate => Problem::rate(1_000),
         })?;
-        Box::pin(self.sellers.check(&self.rooms, auction, &message)).await?;
-        if self.rooms.redactions.is_removed_retry(auction, &message).await {
+        self.policy.check(auction, &message).await?;
+        if self.rooms.removals.is_removed_retry(auction, &message).await {
             return Ok(message);
         }
         let shard = self.routes.shard_of(auction);

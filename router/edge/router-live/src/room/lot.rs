@@ -4,11 +4,11 @@
 //! auction has no such frame.
 
 use super::{Room, Rooms, event_buffer::Topic};
+use crate::ports::LotShow;
 use auction::{AuctionId, Phase};
 use axum::extract::ws::Utf8Bytes;
-use commerce_shows as shows;
-use commerce_types::ids::{RoomId, ShowId};
 use router_core::frames::ServerFrame;
+use site_types::ids::RoomId;
 use std::time::Duration;
 use tokio::time;
 
@@ -19,17 +19,16 @@ pub(super) async fn publish_show(room: &Room) {
     let RoomId::Auction(lot) = RoomId::of(&room.id) else {
         return;
     };
-    let mut published: Option<(ShowId, String)> = None;
+    let mut published: Option<LotShow> = None;
     loop {
         // Checked before the read, which then sees every change from before the start.
         let is_final = *room.head.borrow() > 0 || room.private_view().is_none_or(|view| view.phase != Phase::Draft);
-        if let Ok(show) = shows::show_of(&room.registry.commerce, &lot).await {
-            let show = show.map(|show| (show.id, show.details.title));
+        if let Ok(show) = room.registry.shows.show_of(&lot).await {
             if show != published {
                 let frame = room.encode(&ServerFrame::Lot {
                     a: room.id.as_str(),
-                    show: show.as_ref().map(|(id, _)| id.as_id().as_str()),
-                    show_title: show.as_ref().map(|(_, title)| title.as_str()),
+                    show: show.as_ref().map(|show| show.id.as_id().as_str()),
+                    show_title: show.as_ref().map(|show| show.title.as_str()),
                 });
                 room.buffers.lock().frames.set(Topic::Lot, frame);
                 room.fanout.wake();

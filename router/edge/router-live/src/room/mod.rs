@@ -28,10 +28,9 @@ mod ticker;
 pub(crate) use feed::ChatRefusal;
 
 use self::audience::Audience;
+use crate::ports::{ChatRemovals, LotShows, UserDirectory};
 use auction::{AuctionId, AuctionView, FeedPosition, Id};
 use axum::extract::ws::Utf8Bytes;
-use commerce_core::context::Context;
-use commerce_types::ids::RoomId;
 pub use event_buffer::Cursor;
 pub use event_buffer::Mode;
 use event_buffer::RoomState;
@@ -51,7 +50,7 @@ use router_core::{
     util::time::Uptime,
 };
 use router_ephemeral::redis_state::RedisState;
-use router_users::{account_store::AccountStore, redactions::Redactions};
+use site_types::ids::RoomId;
 use std::{
     collections::HashMap,
     sync::{
@@ -387,7 +386,7 @@ impl Room {
 
     /// A new viewer gets no earlier chat while this edge cannot tell which messages were removed.
     fn start_cursor(&self, buffers: &RoomState, seq: u64) -> Cursor {
-        if self.registry.redactions.is_cut_off() {
+        if self.registry.removals.is_cut_off() {
             buffers.cursor_without_chat_history(seq)
         } else {
             buffers.cursor(seq)
@@ -484,9 +483,9 @@ pub struct RoomStats {
 pub struct Rooms {
     pub options: Arc<Options>,
     pub routes: Arc<ShardRouter>,
-    pub accounts: Arc<AccountStore>,
-    pub redactions: Arc<Redactions>,
-    pub commerce: Arc<Context>,
+    pub users: Arc<dyn UserDirectory>,
+    pub removals: Arc<dyn ChatRemovals>,
+    pub shows: Arc<dyn LotShows>,
     pub chats: Arc<dyn Chats>,
     pub redis: RedisState,
     pub uptime: Uptime,

@@ -52,7 +52,7 @@ struct KnownName {
 /// Resolves queued names, drops erased ones, and publishes changes.
 pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<Id>) {
     let mut published: VecDeque<KnownName> = VecDeque::new();
-    let mut tombstones = room.registry.redactions.changes();
+    let mut tombstones = room.registry.removals.changes();
     loop {
         let has_changed = tokio::select! {
             id = lookups.recv() => {
@@ -68,12 +68,12 @@ pub(super) async fn publish_names(room: Arc<Room>, mut lookups: mpsc::Receiver<I
 }
 
 async fn read_name(room: &Room, id: &Id, now_ms: u64) -> Result<Option<String>, Problem> {
-    let erased_ms = room.registry.redactions.name_erased_until_ms(id).unwrap_or(0);
+    let erased_ms = room.registry.removals.name_erased_until_ms(id).unwrap_or(0);
     if now_ms <= erased_ms {
         return Ok(None);
     }
     let max_age = Duration::from_millis(now_ms - erased_ms);
-    room.registry.accounts.name_within(id, max_age).await
+    room.registry.users.name_within(id, max_age).await
 }
 
 /// Returns whether the names have changed.
@@ -100,7 +100,7 @@ async fn add(room: &Room, published: &mut VecDeque<KnownName>, id: Id) -> bool {
 /// Returns whether the names have changed.
 fn drop_erased(room: &Room, published: &mut VecDeque<KnownName>) -> bool {
     let before = published.len();
-    published.retain(|known| Some(known.read_ms) > room.registry.redactions.name_erased_until_ms(&known.id));
+    published.retain(|known| Some(known.read_ms) > room.registry.removals.name_erased_until_ms(&known.id));
     published.len() < before
 }
 

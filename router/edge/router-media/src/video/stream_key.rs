@@ -3,6 +3,7 @@
 use super::{VideoState, gateway::APPLICATION, whip_whep::authorize};
 use auction::rules::phase::Access;
 use axum::extract::State;
+use router_auctions::show_rules;
 use router_auth::{AuthUser, gateway_key, visibility::authorize_read};
 use router_core::{
     http::{
@@ -11,7 +12,6 @@ use router_core::{
     },
     ports::Freshness,
 };
-use router_live::auctions::show_rules;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;

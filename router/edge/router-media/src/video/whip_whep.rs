@@ -22,6 +22,7 @@ use axum::{
 };
 use commerce_types::ids::RoomId;
 use placement::NodeId;
+use router_auctions::show_rules;
 use router_auth::{
     Caller, TokenError, User, VerifiedToken,
     extract::{bearer, missing_token},
@@ -38,7 +39,6 @@ use router_core::{
     ports::{Freshness, LayerLimit, MediaAnswer, MediaRefusal, PortError, Refusal},
     util::{ids::is_guest, time::wall_ms},
 };
-use router_live::auctions::show_rules;
 use std::{net::IpAddr, sync::Arc};
 use tokio::sync::OwnedMutexGuard;
 use tracing::{Instrument as _, field::Empty};

@@ -37,11 +37,11 @@ use commerce::{
     Context,
     orders::{Caller, model::SaleTerms},
 };
+use router_auctions::destinations::DestinationGate;
 use router_audit::AuditLog;
 use router_auth::{Tokens, User, rate_limits::RateLimits};
 use router_core::{http::problem::Problem, routing::ShardRouter, util::shared_cache::SharedCache};
 use router_history::HistoryState;
-use router_live::auctions::submit::DestinationGate;
 use router_users::account_store::AccountStore;
 use std::sync::Arc;
 

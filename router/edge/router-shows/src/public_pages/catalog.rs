@@ -12,13 +12,13 @@ use commerce_shows::{Lot, Show};
 use commerce_types::ids::ShowId;
 use futures_util::{StreamExt as _, stream};
 use parking_lot::Mutex;
+use router_auctions::lists::ActiveList;
 use router_core::{
     http::problem::{EdgeCode, Problem},
     ports::Freshness,
     routing::RouteError,
     util::{best_effort::optional_uncached, shared_cache::SharedCache},
 };
-use router_live::auctions::lists::ActiveList;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, HashMap},

@@ -10,6 +10,7 @@ use axum::{extract::State, http::HeaderMap, response::Response};
 use futures_util::future::{join, join_all, join3};
 use parking_lot::Mutex;
 use placement::{NodeId, ShardId};
+use router_auctions::queries::auction_body;
 use router_core::{
     http::{
         problem::{EdgeCode, Problem, Problems},
@@ -23,7 +24,6 @@ use router_core::{
         shared_cache::SharedCache,
     },
 };
-use router_live::auctions::queries::auction_body;
 use router_media::item_media::gallery;
 use router_site::social::images::SellerImage;
 use serde::Serialize;

@@ -15,6 +15,7 @@ use axum::{
     response::Response,
 };
 use futures_util::future::{join, join_all};
+use router_auctions::{commands::START_MAX_MS, lists::find_active, queries::auction_body};
 use router_core::{
     dto::AuctionBody,
     http::{
@@ -25,7 +26,6 @@ use router_core::{
     },
     util::{best_effort::optional, shared_cache::SharedCache},
 };
-use router_live::auctions::{commands::START_MAX_MS, lists::find_active, queries::auction_body};
 use router_media::item_media::gallery;
 use serde::{Deserialize, Serialize};
 use std::{cmp::Reverse, collections::HashSet, sync::Arc};

@@ -4,6 +4,7 @@ use super::PublicPagesState;
 use auction::AuctionId;
 use axum::{extract::State, http::HeaderMap, response::Response};
 use commerce_types::ids::RoomId;
+use router_auctions::queries::auction_body;
 use router_auth::visibility::authorize_view;
 use router_core::{
     dto::AuctionBody,
@@ -16,7 +17,6 @@ use router_core::{
     routing::RouteError,
     util::shared_cache::SharedCache,
 };
-use router_live::auctions::queries::auction_body;
 use std::sync::Arc;
 
 /// Auctions whose snapshots are cached.

@@ -11,6 +11,10 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bytes::Bytes;
+use router_auctions::{
+    lists::{ActiveList, find_active},
+    queries::auction_body,
+};
 use router_auth::{AuthUser, Caller};
 use router_core::{
     dto::AuctionBody,
@@ -24,10 +28,6 @@ use router_core::{
     util::shared_cache::SharedCache,
 };
 use router_history::archive_unavailable;
-use router_live::auctions::{
-    lists::{ActiveList, find_active},
-    queries::auction_body,
-};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::{

@@ -8,9 +8,9 @@ pub mod scatter_gather;
 use active_cache::ActiveCache;
 use handlers::SearchCache;
 use quick_cache::sync::Cache;
+use router_auctions::lists::AuctionLists;
 use router_auth::rate_limits::RateLimits;
 use router_core::{options::Options, ports::Chats, routing::ShardRouter};
-use router_live::auctions::lists::AuctionLists;
 use std::{sync::Arc, time::Instant};
 
 /// State of the search endpoints.

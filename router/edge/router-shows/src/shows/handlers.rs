@@ -10,6 +10,10 @@ use axum::{
 use commerce_shows as shows;
 use commerce_shows::{Show, ShowDetails, timing::Zone};
 use commerce_types::ids::ShowId;
+use router_auctions::{
+    commands::{check_start_time, require_seller},
+    new_id::{IdKind, ShardQuery, new_id},
+};
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
@@ -19,10 +23,6 @@ use router_core::{
         text::invalid_text,
     },
     util::time::wall_ms,
-};
-use router_live::auctions::{
-    commands::{check_start_time, require_seller},
-    new_id::{IdKind, ShardQuery, new_id},
 };
 use router_users::vetting::{gate, levels};
 use serde::{Deserialize, Serialize};

@@ -5,6 +5,7 @@ use auction::{Id, Reason};
 use axum::extract::{Path, State};
 use commerce_shows as shows;
 use commerce_types::ids::ShowId;
+use router_auctions::queries::auction_body;
 use router_auth::Caller;
 use router_core::{
     dto::{AuctionBody, MediaBody},
@@ -15,7 +16,6 @@ use router_core::{
     ports::Freshness,
     viewer_state::SaleTerms,
 };
-use router_live::auctions::queries::auction_body;
 use router_media::item_media::gallery;
 use serde::Serialize;
 use std::sync::Arc;

@@ -11,6 +11,10 @@ use commerce_shows as shows;
 use commerce_shows::{After, Lot, Show, rehearsals};
 use commerce_types::ids::{RoomId, ShowId, stable_hash};
 use futures_util::future::{join, try_join};
+use router_auctions::{
+    commands::opening_terms::OpeningTerms,
+    new_id::{IdKind, new_lot_id},
+};
 use router_auth::AuthUser;
 use router_core::{
     http::{
@@ -20,10 +24,6 @@ use router_core::{
     ports::Freshness,
     routing::RouteError,
     util::time::wall_ms,
-};
-use router_live::auctions::{
-    commands::opening_terms::OpeningTerms,
-    new_id::{IdKind, new_lot_id},
 };
 use router_users::vetting::levels;
 use serde::{Deserialize, Deserializer};

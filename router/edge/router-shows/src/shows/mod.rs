@@ -22,12 +22,12 @@ use commerce_shows as shows;
 use commerce_shows::{Show, StoredShow};
 use commerce_types::ids::ShowId;
 pub use directory::ShowDirectory;
+use router_auctions::{AuctionsState, commands::require_seller};
 use router_auth::User;
 use router_core::{
     http::{AuctionPath, problem::Problem},
     sentence,
 };
-use router_live::auctions::{AuctionsState, commands::require_seller};
 use router_users::vetting::gate;
 use std::sync::Arc;
 

@@ -9,12 +9,12 @@ use axum::extract::State;
 use commerce_shows as shows;
 use commerce_shows::Show;
 use futures_util::future::try_join_all;
+use router_auctions::shared_media::dependent_copy;
 use router_auth::{AuthUser, User};
 use router_core::http::{
     Json,
     problem::{EdgeCode, Problem, Problems},
 };
-use router_live::auctions::shared_media::dependent_copy;
 use serde::Deserialize;
 use std::{collections::BTreeSet, sync::Arc};
 use utoipa::{ToSchema, openapi::ArrayBuilder};

@@ -1,6 +1,11 @@
 //! A show's stream, chat and ban endpoints. Each is the auction endpoint of the same name, applied to the show's stage.
 
 use axum::extract::{Path, Query, State, rejection::QueryRejection};
+use router_auctions::{
+    AuctionsState, bidders,
+    chat::{ModerationState, moderation},
+    queries,
+};
 use router_auth::{AuthUser, Caller};
 use router_core::{
     dto::ChatSettingsBody,
@@ -8,10 +13,6 @@ use router_core::{
         AuctionPath, IdempotencyKey, RenamedJson,
         problem::{Problem, Problems},
     },
-};
-use router_live::{
-    auctions::{AuctionsState, bidders, queries},
-    chat::{moderation, service::ChatService},
 };
 use router_media::video::{VideoState, encoder, stream_key};
 use std::sync::Arc;
@@ -53,7 +54,7 @@ pub(crate) async fn chat(
 #[utoipa::path(get, path = "/api/v1/shows/{id}/chat/moderation", tag = "shows", params(("id" = String, Path)),
     responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404>))]
 pub(crate) async fn chat_settings(
-    state: State<Arc<ChatService>>,
+    state: State<Arc<ModerationState>>,
     show: AuctionPath,
     user: AuthUser,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
@@ -65,7 +66,7 @@ pub(crate) async fn chat_settings(
     params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header), moderation::ModerationQuery),
     responses((status = 200, body = ChatSettingsBody), Problems<400, 401, 403, 404, 422>))]
 pub(crate) async fn moderate(
-    state: State<Arc<ChatService>>,
+    state: State<Arc<ModerationState>>,
     show: AuctionPath,
     user: AuthUser,
     key: IdempotencyKey,

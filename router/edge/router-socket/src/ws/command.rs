@@ -4,7 +4,6 @@
 //! its own id.
 
 use auction::{AuctionId, FeedPosition, Id, Money, Reason, ShardTime, money::MONEY_MAX};
-use commerce_types::ids::RoomId;
 use router_core::{
     dto::{Amount, REACTIONS, deprecated},
     http::problem::Problem,
@@ -12,6 +11,7 @@ use router_core::{
 use router_live::room::Mode;
 use serde::Deserialize;
 use serde_json::{Map, Number, Value};
+use site_types::ids::RoomId;
 
 type Fields = Map<String, Value>;
 

@@ -9,7 +9,6 @@ use super::{
 use admission::Class;
 use auction::{Action, Actor, AuctionId, AuctionView, Command, FeedPosition, Id, Reason, Verdict};
 use axum::extract::ws::Utf8Bytes;
-use commerce_types::ids::RoomId;
 use router_auth::{
     VerifiedToken,
     text::{CleanText, generated_name::visible_or_substitute},
@@ -24,9 +23,10 @@ use router_core::{
 };
 use router_live::{
     auctions::{dispatch::VerdictReceiver, submit::max_bid},
+    chat::names::{self, RoomRole},
     room::{Mode, Room, RoomGuard, StartPoint, audience::Viewer},
 };
-use router_users::vetting::names::{self, RoomRole};
+use site_types::ids::RoomId;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
@@ -393,16 +393,16 @@ async fn check_name(state: &SocketState, a: &AuctionId, sender: VerifiedToken) -
     let (mut role, mut seller_names) = (RoomRole::Seller, Vec::from_iter(room.seller_chat_name()));
     if sender.id != seller {
         let timeout = Duration::from_millis(state.options.node_timeout_ms);
-        seller_names.extend(names::of_seller(&state.submitter.accounts, &seller, timeout).await?);
+        seller_names.extend(names::of_seller(&*state.rooms.users, &seller, timeout).await?);
         role = if room.is_chat_moderator(&sender.id) {
             RoomRole::Moderator
         } else {
             RoomRole::Viewer
         };
     }
-    let site = state.commerce.site.get().unwrap_or_default();
+    let site_name = state.chat.policy.site_name();
     let name = visible_or_substitute(&sender.id, &sender.name);
-    let vetted = names::for_chat(&sender.id, &name, role, &seller_names, &site.settings.name);
+    let vetted = names::for_chat(&sender.id, &name, role, &seller_names, &site_name);
     if vetted == Err(EdgeCode::StaffName) && state.authorizer.confirm_staff(sender).await?.is_staff() {
         return Ok(name);
     }

@@ -85,7 +85,6 @@ pub struct SocketState {
     pub submitter: Arc<CommandSubmitter>,
     pub bids: Arc<BidDispatcher<inbound::SocketBid>>,
     pub chat: Arc<ChatService>,
-    pub commerce: Arc<commerce_core::context::Context>,
     pub streams: Arc<dyn Streams>,
     pub draining: watch::Sender<bool>,
     /// Open WebSockets.

@@ -9,12 +9,11 @@ use super::{
     reply_queue::{Reply, ReplyQueue},
 };
 use auction::{AuctionId, FeedPosition, Id};
-use commerce_shows::no_such_show;
-use commerce_types::ids::ShowId;
 use router_core::{http::problem::Problem, routing::changes::retry_delay, util::frame_buffer::FrameBuffer};
 use router_live::room::{RoomGuard, StartPoint};
 use router_watch::show_feeds::ShowSubscription;
 use router_watch::{Watch, WatchTopic};
+use site_types::{error::no_such_show, ids::ShowId};
 use tokio::time;
 use tokio_util::sync::{CancellationToken, DropGuard};
 

@@ -51,7 +51,8 @@ impl AccountStore {
 
     /// Like [`Self::name_of`], but notices a change within seconds. While the account's shard is down, it returns the
     /// last known name, and fails if there is none.
-    pub(crate) async fn recent_name_of(&self, id: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
+    #[erased::boxed]
+    pub async fn recent_name_of(&self, id: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
         let known = self.names.get(id);
         match &known {
             Some(cached) if cached.at.elapsed() < RECENT_TTL => return Ok(cached.name.clone()),

@@ -19,7 +19,7 @@ mod service;
 mod tombstones;
 
 pub use removal::ModeratedChat;
-pub use room::{ChatUpdate, RoomRedactor};
+pub use room::RoomRedactor;
 pub use scrubber::scrub;
 pub use service::{Redactions, follow};
 pub use tombstones::{ChatId, MessageRef, Redaction, register};

@@ -8,6 +8,7 @@ use super::{
 use commerce_core::ports::Consistency;
 use futures_util::{StreamExt, stream::BoxStream};
 use router_core::{
+    chat_update::ChatUpdate,
     frames::RedactedUser,
     ports::{ChatEvent, ChatMessage},
     util::time::wall_ms,
@@ -28,18 +29,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 const MIN_REMEMBERED: usize = 200;
 /// The users from earlier frames that a frame repeats, for viewers that were slow or reconnecting.
 const REPEATED_USERS: usize = 16;
-
-/// What a room must publish next.
-pub enum ChatUpdate {
-    /// An item of the leader's stream.
-    Item(ChatMessage),
-    /// The message at this position was removed.
-    Removed(Position),
-    /// A message that the room has shown, now without its sender's name.
-    Anonymized(ChatMessage),
-    /// The latest users whose messages or names a page must drop, wherever it got them.
-    Users(Vec<RedactedUser>),
-}
 
 enum PinState {
     /// With the message that it was copied from, if any.

@@ -3,10 +3,8 @@
 //! - `levels` turns a seller's choice and the operator's policy into a lot's terms.
 //! - `standing` summarizes a bidder's wallet and history for their access token.
 //! - `seller_lists` caches each seller's barred users, banned words and moderators.
-//! - `names` keeps users from posing as the seller or as staff.
 
 pub mod gate;
 pub mod levels;
-pub mod names;
 pub mod seller_lists;
 pub mod standing;

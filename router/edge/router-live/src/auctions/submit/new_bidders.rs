@@ -1,22 +1,22 @@
-//! Reserves a new bidder's bid against their limit before it is sent. See `commerce_core::bidders::reservations`.
+//! Reserves a new bidder's bid against their limit before it is sent.
 //!
 //! A bid that does not fit is still sent, marked `AT_LIMIT`. Its shard then gives a retry its first verdict, and
 //! accepts a bidder whom the seller has admitted.
 
 use super::CommandSubmitter;
+use crate::ports::LimitedBid;
 use admission::KeyedValues;
 use auction::{
     Action, Actor, AuctionId, AuctionView, Command, Currency, Money, Phase, Rights, Terms,
     standing::{AT_LIMIT, ESTABLISHED},
 };
-use commerce_core::bidders::reservations::{Reservation, ReserveBid};
-use commerce_types::ids::is_rehearsal;
 use parking_lot::RwLock;
 use router_core::{
     http::problem::{EdgeCode, Problem},
     ports::Freshness,
     routing::RouteError,
 };
+use site_types::ids::is_rehearsal;
 use std::{collections::HashMap, time::Duration};
 use tokio::{
     sync::{Mutex, Semaphore},
@@ -178,17 +178,15 @@ impl CommandSubmitter {
         if amount > lot.limit || (!is_pre_bid && self.final_verdict(command).is_some()) {
             return Ok(false);
         }
-        let request = ReserveBid {
+        let bid = LimitedBid {
             bidder: command.actor.id.clone(),
-            bid: Reservation {
-                auction: command.auction.clone(),
-                currency: lot.currency,
-                amount,
-                in_flight_until_ms: self.commerce.now_ms() + IN_FLIGHT_DEADLINES * self.options.deadline_ms,
-            },
+            auction: command.auction.clone(),
+            currency: lot.currency,
+            amount,
             limit: lot.limit,
+            in_flight_ms: IN_FLIGHT_DEADLINES * self.options.deadline_ms,
         };
-        Ok(request.send(&self.commerce).await?)
+        Ok(self.reservations.reserve(bid).await?)
     }
 
     async fn limited_lot(&self, auction: &AuctionId) -> Result<Option<LimitedLot>, RouteError> {

@@ -7,18 +7,19 @@ use crate::room::{
     Room, RoomStatus,
     publish::{publish_chat, publish_deletion, publish_redacted, replace_chat},
 };
+use auction::Id;
 use futures_util::{
     StreamExt,
     stream::{self, BoxStream},
 };
 use placement::NodeId;
 use router_core::{
+    chat_update::ChatUpdate,
     ports::ChatMessage,
     presence::{HyperLogLog, PresenceReport},
     routing::changes::{LeaderSubscription, retry_delay},
     util::time::wall_ms,
 };
-use router_users::redactions::{ChatId, ChatUpdate, RoomRedactor};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -46,29 +47,27 @@ pub(super) async fn follow_chat(room: Arc<Room>) {
         }
         time::sleep(retry_delay()).await;
     };
-    let chat = ChatId {
-        room: room.id.clone(),
-        seller: seller.clone(),
-    };
-    let buffer_len = room.registry.options.chat_buffer_len;
-    let mut redactor = RoomRedactor::new(room.registry.redactions.clone(), chat, buffer_len);
-    let mut messages = chat_messages(room.clone());
-    while let Some(update) = redactor.next_update(&mut messages).await {
-        match update {
-            ChatUpdate::Removed(position) => publish_deletion(&room, None, position),
-            ChatUpdate::Anonymized(message) => replace_chat(&room, &message),
-            ChatUpdate::Users(users) => publish_redacted(&room, users),
-            ChatUpdate::Item(message) => {
-                room.screens.chat.lock().observe(&message, wall_ms());
-                if message.event.is_none() && seller == message.from {
-                    room.screens.chat.lock().seller_name = Some(message.name.clone());
-                }
-                if publish_chat(&room, &message) {
-                    redactor.remember(message);
-                }
+    let (removals, messages) = (room.registry.removals.clone(), chat_messages(room.clone()));
+    let (id, owner) = (room.id.clone(), seller.clone());
+    let publish = Box::new(move |update: &ChatUpdate| publish_update(&room, &seller, update));
+    removals.filter(id, owner, messages, publish).await;
+}
+
+/// Returns whether the update was a message that every viewer gets.
+fn publish_update(room: &Room, seller: &Id, update: &ChatUpdate) -> bool {
+    match update {
+        ChatUpdate::Removed(position) => publish_deletion(room, None, *position),
+        ChatUpdate::Anonymized(message) => replace_chat(room, message),
+        ChatUpdate::Users(users) => publish_redacted(room, users.clone()),
+        ChatUpdate::Item(message) => {
+            room.screens.chat.lock().observe(message, wall_ms());
+            if message.event.is_none() && *seller == message.from {
+                room.screens.chat.lock().seller_name = Some(message.name.clone());
             }
+            return publish_chat(room, message);
         }
     }
+    false
 }
 
 /// One stream across all subscriptions, so that tombstones are also applied while the leader is unreachable.

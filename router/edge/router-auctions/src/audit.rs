@@ -1,13 +1,13 @@
 //! The audit entries of operators' commands on other sellers' auctions.
 
-use super::AuctionsState;
+use crate::AuctionsState;
 use auction::{Action, AuctionId, Rights};
 use router_audit::AuditedAction;
 use router_auth::User;
 use router_core::{http::problem::Problem, ports::Freshness, sentence};
 
 /// Records a command before it is submitted, if it needs an entry.
-pub(super) async fn begin(
+pub(crate) async fn begin(
     state: &AuctionsState,
     user: &User,
     auction: &AuctionId,

@@ -1,6 +1,6 @@
 //! Bidder approval: bidders request it, and the seller, moderators and operators approve or ban them.
 
-use super::{
+use crate::{
     AuctionsState,
     commands::{submit_action, submit_and_read},
     queries::auction_body,
@@ -16,6 +16,7 @@ use router_core::{
     http::{
         AuctionPath, IdempotencyKey, RenamedJson,
         problem::{EdgeCode, Problem, Problems},
+        text::money,
     },
     ports::Freshness,
     util::ids::base32,
@@ -130,7 +131,7 @@ pub async fn set_status(
         StatusRequest::Admitted { up_to } => Some(ApprovalStatus::Approved {
             up_to: match up_to {
                 None => MONEY_MAX,
-                Some(up_to) => super::commands::money("up_to", up_to)?,
+                Some(up_to) => money("up_to", up_to)?,
             },
         }),
         StatusRequest::Barred {} => Some(ApprovalStatus::Banned { staff: false }),

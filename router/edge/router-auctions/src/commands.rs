@@ -1,18 +1,16 @@
 //! Endpoints that change an auction. Each request becomes one command, which is retried until it has a verdict.
 
-pub(super) mod input;
+pub(crate) mod input;
 pub mod opening_terms;
+#[cfg(test)]
+mod tests;
 
-use super::{
+use crate::{
     AuctionsState, audit,
     new_id::{IdKind, ShardQuery, new_id, new_lot_id, new_rehearsal_lot_id},
     show_rules,
-    submit::max_bid,
 };
-use auction::{
-    Action, AuctionId, Command, Id, Reason, Rights, ShardTime, Verdict,
-    money::{MONEY_MAX, Money},
-};
+use auction::{Action, AuctionId, Command, Id, Reason, Rights, Verdict};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::{HeaderMap, StatusCode, header},
@@ -20,13 +18,12 @@ use axum::{
 };
 use commerce_shows::pre_bids;
 use input::{AuctionInput, to_definition};
-use router_auth::{AuthUser, Bidder, User};
+use router_auth::{AuthUser, User};
 use router_core::{
-    dto::{Amount, AuctionBody, VerdictBody, verdict_body},
+    dto::{AuctionBody, verdict_body},
     http::{
         AuctionPath, IdempotencyKey, Json, RenamedJson,
         etag::header_tags,
-        extract::trace_parent,
         problem::{EdgeCode, Problem, Problems},
         query,
     },
@@ -45,16 +42,6 @@ pub(crate) struct AuctionEdit {
     version: Option<u32>,
     #[serde(flatten)]
     auction: AuctionInput,
-}
-
-pub(super) fn money(field: &str, amount: Amount) -> Result<Money, Problem> {
-    match amount {
-        Amount::Valid(amount) => Ok(amount),
-        Amount::TooBig => Err(Problem {
-            limit: Some(Box::new(MONEY_MAX)),
-            ..Problem::reason(Reason::TooBig).with_field(field, "at most 10^15")
-        }),
-    }
 }
 
 /// Submits an action and turns a rejection into a problem.
@@ -119,7 +106,7 @@ async fn read_after(
     ))
 }
 
-pub(super) async fn submit_and_read(
+pub(crate) async fn submit_and_read(
     state: Arc<AuctionsState>,
     user: User,
     auction: AuctionId,
@@ -247,7 +234,7 @@ pub(crate) async fn delete(
     // A malformed ETag must match nothing, and version 0 never exists.
     let has_condition = headers.get(header::IF_MATCH).is_some_and(|tag| tag.as_bytes() != b"*");
     let version = if_match_version(&headers).or(has_condition.then_some(0));
-    Box::pin(super::shared_media::check_deletable(&state, &user, &auction)).await?;
+    Box::pin(crate::shared_media::check_deletable(&state, &user, &auction)).await?;
     let action = Action::Delete { version };
     let entry = audit::begin(&state, &user, &auction, &action).await?;
     let result = submit_action(&state, &user, auction.clone(), key, action).await;
@@ -409,68 +396,4 @@ pub(crate) async fn cancel(
     Json(input): Json<CancelInput>,
 ) -> Result<axum::Json<AuctionBody>, Problem> {
     submit_and_read(state, user, auction, key, Action::Cancel { reason: input.reason }).await
-}
-
-/// A bid.
-#[derive(Deserialize, ToSchema)]
-pub(crate) struct BidInput {
-    /// In minor units.
-    #[schema(value_type = u64, maximum = 1_000_000_000_000_000_u64)]
-    amount: Amount,
-    /// A shard time (`now`) that the client received before it first sent this key. Must be the same in every retry. A
-    /// key older than ten minutes is rejected as `expired` unless its verdict is still known.
-    sent: Option<u64>,
-    /// The amount is a hidden maximum. The server bids as much of it as needed to lead, now and after each competing
-    /// bid.
-    #[serde(default)]
-    max: bool,
-}
-
-/// Place a bid. Repeating the idempotency key returns the same verdict.
-///
-/// A new bidder reaches their limit also with 200 unpaid wins, or with open bids on 100 lots, of any amount. A rejected
-/// bid or a withdrawn pre-bid can count against the limit for 30 seconds. A payment that is only reported frees
-/// nothing.
-#[utoipa::path(post, path = "/api/v1/auctions/{id}/bids", tag = "auctions", request_body = BidInput,
-    params(("id" = String, Path), ("Idempotency-Key" = String, Header)),
-    responses((status = 200, body = VerdictBody), Problems<401, 403, 404, 409, 422, 429, 504>))]
-pub(crate) async fn bid(
-    State(state): State<Arc<AuctionsState>>,
-    AuctionPath(auction): AuctionPath,
-    Bidder(actor, destination): Bidder,
-    IdempotencyKey(key): IdempotencyKey,
-    headers: HeaderMap,
-    Json(input): Json<BidInput>,
-) -> Result<axum::Json<VerdictBody>, Problem> {
-    let missing = || Problem::edge(EdgeCode::BadRequest).with_detail("Idempotency-Key is required");
-    let id = Some(key.ok_or_else(missing)?);
-    let amount = money("amount", input.amount)?;
-    debug_assert!(amount <= MONEY_MAX);
-    state.limits.check_bid(&actor.id)?;
-    let command = Command {
-        auction,
-        actor,
-        id,
-        first_sent: input.sent.map(ShardTime),
-        action: if input.max {
-            max_bid(amount)
-        } else {
-            Action::Bid { amount }
-        },
-    };
-    let verdict = match state.submitter.local_verdict(&command, destination.as_ref()) {
-        Some(verdict) => verdict,
-        None => {
-            state
-                .submitter
-                .bid(command, destination, trace_parent(&headers))
-                .await?
-        }
-    };
-    match verdict.outcome {
-        Ok(()) => Ok(axum::Json(verdict_body(&verdict))),
-        Err(auction::Reason::Suspended) => Err(Problem::from(&verdict)
-            .with_detail("GET /api/v1/me/bidding has the cause: an unpaid failed charge, strikes, or a shared card")),
-        Err(_) => Err(Problem::from(&verdict)),
-    }
 }

@@ -1,6 +1,6 @@
 //! Keeps users from posting as the seller or as staff, for example to send winners to another bank account.
 
-use crate::account_store::AccountStore;
+use crate::ports::UserDirectory;
 use auction::Id;
 use router_auth::text::{
     CleanText, generated_name,
@@ -54,9 +54,9 @@ fn refusal(name: &CleanText, role: RoomRole, seller_names: &[String], site_name:
 
 /// The name under which pages show a seller.
 #[erased::boxed]
-pub async fn of_seller(accounts: &AccountStore, seller: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
+pub async fn of_seller(users: &dyn UserDirectory, seller: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
     if is_registered(seller) {
-        accounts.recent_name_of(seller, timeout).await
+        users.recent_name(seller, timeout).await
     } else {
         Ok(name_in_guest_id(seller.as_str()))
     }

@@ -3,7 +3,7 @@
 //! An account also answers for the pre-bids of the guests that it has claimed. A shopper who signs in after placing one
 //! could otherwise not withdraw it, and would bid against it.
 
-use super::{AuctionsState, submit::Screening};
+use crate::AuctionsState;
 use auction::{
     Action, Actor, ApprovalStatus, AuctionId, AuctionView, Command, Id, Money, Phase, Reason, Rights, Verdict,
     rules::pre_bid::PRE_BIDS_MAX, standing::SUSPENDED,
@@ -18,10 +18,12 @@ use router_core::{
     http::{
         AuctionPath, IdempotencyKey, Json,
         problem::{EdgeCode, Problem, Problems},
+        text::money,
     },
     ports::Freshness,
     util::ids::base32,
 };
+use router_live::auctions::submit::Screening;
 use router_users::vetting::{gate, standing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -74,7 +76,7 @@ pub(crate) async fn place(
     IdempotencyKey(key): IdempotencyKey,
     Json(input): Json<NewPreBid>,
 ) -> Result<axum::Json<PreBidBody>, Problem> {
-    let maximum = super::commands::money("amount", input.amount)?;
+    let maximum = money("amount", input.amount)?;
     state.limits.check_command(&user)?;
     let view = state.routes.read(&auction, Freshness::Linearizable).await?;
     let show = Box::pin(check_show(&state, &view, &user.id)).await?;
@@ -98,7 +100,7 @@ pub(crate) async fn place(
     } else {
         None
     };
-    let gate = &state.submitter.destinations;
+    let gate = &state.destinations;
     let screening = Screening::apply(gate.allows_pre_bid(&view, destination.as_ref()).await?, &mut actor);
     let earlier = state.routes.standing(&auction, &user.id).await?.pre_bid;
     let action = Action::PreBid {

@@ -1,14 +1,18 @@
 //! The request body that defines an auction, and its conversion to a `Definition`.
 
-use super::money;
-use crate::auctions::AuctionsState;
+use crate::AuctionsState;
 use auction::{
     AuctionId, Currency, Definition, Id, Reason, Reserve, Terms, TimeRule,
     money::Money,
     rules::terms::{Rush, SoftClose},
 };
 use router_auth::User;
-use router_core::{dto::Amount, http::problem::Problem, ports::Freshness, util::currency::is_iso_4217};
+use router_core::{
+    dto::Amount,
+    http::{problem::Problem, text::money},
+    ports::Freshness,
+    util::currency::is_iso_4217,
+};
 use router_users::vetting::levels;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -75,7 +79,7 @@ fn salted_reserve(amount: Amount) -> Result<Reserve, Problem> {
 
 impl AuctionInput {
     /// Converts the input. Rejects only unrepresentable values, because the `auction` crate validates the bounds.
-    pub(in crate::auctions) fn definition(self, seller: &User) -> Result<Definition, Problem> {
+    pub(crate) fn definition(self, seller: &User) -> Result<Definition, Problem> {
         let invalid = |field: &str, why: &str| Problem::reason(Reason::Invalid).with_field(field, why);
         let relisted = |id: String| Id::parse(&id).ok_or_else(|| invalid("relist_of", "must be an auction id"));
         let start_price = money("start_price", self.start_price)?;

@@ -18,13 +18,13 @@ use std::{
 };
 
 /// Index of the last section of the list, which is unbounded and is read page by page.
-pub(super) const CLOSED: usize = 3;
+pub(crate) const CLOSED: usize = 3;
 
 /// Pages of closed auctions that may be read concurrently.
 pub const MAX_CONCURRENT_PAGES: usize = 16;
 
 /// The index of a phase's section: live, scheduled, draft, closed.
-pub(super) fn group(phase: Phase) -> usize {
+pub(crate) fn group(phase: Phase) -> usize {
     match phase {
         Phase::Live | Phase::Paused => 0,
         Phase::Scheduled => 1,
@@ -39,7 +39,7 @@ pub struct ActiveList {
     pub at: Instant,
     pub views: Arc<Vec<AuctionView>>,
     /// The stages and lots of rehearsals, which no response may list.
-    pub(super) rehearsals: Arc<Vec<AuctionView>>,
+    pub(crate) rehearsals: Arc<Vec<AuctionView>>,
     /// Shards that did not respond.
     pub missing: Arc<Vec<u32>>,
 }

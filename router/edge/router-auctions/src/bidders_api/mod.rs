@@ -5,7 +5,7 @@ pub mod restrictions;
 pub mod standing;
 pub mod topic;
 
-use crate::auctions::AuctionsState;
+use crate::AuctionsState;
 use auction::{Id, Reason, Rights};
 use router_auth::{Tokens, User};
 use router_core::http::{problem::Problem, text::invalid};

@@ -1,6 +1,6 @@
 //! What the auction endpoints must observe for a show's lots and its stage.
 
-use super::AuctionsState;
+use crate::AuctionsState;
 use api::LotStatus;
 use auction::{Action, AuctionId, AuctionView, Phase, Reason, Rights};
 use commerce_core::{context::Context, seller_moderation};
@@ -16,7 +16,7 @@ use router_core::{
 use router_users::vetting::gate;
 
 /// Refuses an action that would bypass a show.
-pub(super) async fn check(cx: &Context, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
+pub(crate) async fn check(cx: &Context, auction: &AuctionId, action: &Action) -> Result<(), Problem> {
     if let RoomId::Show(_) = RoomId::of(auction) {
         return match action {
             Action::SetApproval { .. } => Ok(()),
@@ -65,7 +65,7 @@ pub async fn check_stream(cx: &Context, options: &Options, stage: &AuctionView) 
 
 /// Claims a draft that `action` will start or schedule, so that no show can add it meanwhile, and gives it its
 /// seller's moderation lists.
-pub(super) async fn claim_for_start(
+pub(crate) async fn claim_for_start(
     state: &AuctionsState,
     user: &User,
     auction: &AuctionId,
@@ -89,7 +89,7 @@ pub(super) async fn claim_for_start(
 }
 
 /// Copies an edited auction's summary to its show, if it has one.
-pub(super) async fn refresh_lot(cx: &Context, id: &AuctionId, auction: &api::Auction) -> Result<(), Problem> {
+pub(crate) async fn refresh_lot(cx: &Context, id: &AuctionId, auction: &api::Auction) -> Result<(), Problem> {
     let Some(show) = shows::show_of(cx, id).await? else {
         return Ok(());
     };

@@ -1,6 +1,6 @@
 //! Chat moderation endpoints, for the seller, the chat's own moderators, site moderators and operators.
 
-use super::{seller_screen::record_appointment, service::ChatService};
+use super::ModerationState;
 use auction::{AuctionId, Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
 use futures_util::StreamExt;
@@ -125,7 +125,7 @@ pub struct ModerationQuery {
     params(("id" = String, Path), ModerationQuery), request_body = api::ModerationAction,
     responses((status = 200, body = ChatSettingsBody), Problems<400, 401, 403, 404, 422, 429>))]
 pub async fn moderate(
-    State(state): State<Arc<ChatService>>,
+    State(state): State<Arc<ModerationState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
     key: IdempotencyKey,
@@ -133,7 +133,7 @@ pub async fn moderate(
     RenamedJson(request): RenamedJson<api::ModerationAction>,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     state.limits.check_command(&user)?;
-    state.sellers.check_moderator(&state.rooms, &auction, &user).await?;
+    state.sellers.check_moderator(&auction, &user).await?;
     let at_ms = query(params)?.at_ms;
     let order = to_command(request, &auction, &user, key.0)?;
     let entry = begin_audit(&state, &user, &order).await?;
@@ -143,13 +143,13 @@ pub async fn moderate(
 }
 
 async fn execute(
-    state: &ChatService,
+    state: &ModerationState,
     user: &User,
     command: &ChatCommand,
     at_ms: Option<u64>,
 ) -> Result<Arc<ChatModeration>, Problem> {
     let auction = command.auction();
-    let redactions = &state.rooms.redactions;
+    let redactions = &state.redactions;
     if let ChatCommand::Delete { position, .. } = command {
         let mut chat = ModeratedChat::open(redactions, auction, user).await?;
         chat.delete(*position, at_ms).await?;
@@ -168,7 +168,7 @@ async fn execute(
             enabled: true,
         } = &change.action
     {
-        record_appointment(&state.rooms, auction, user, moderator).await?;
+        state.sellers.record_appointment(auction, user, moderator).await?;
     }
     let send = |node| state.chats.moderate(node, command.clone());
     let result = state.routes.at_leader(state.routes.shard_of(auction), send).await?;
@@ -176,7 +176,7 @@ async fn execute(
 }
 
 /// Records a staff member's action in another seller's chat.
-async fn begin_audit(state: &ChatService, user: &User, command: &ChatCommand) -> Result<AuditedAction, Problem> {
+async fn begin_audit(state: &ModerationState, user: &User, command: &ChatCommand) -> Result<AuditedAction, Problem> {
     let is_staff = user.rights.has(Rights::MODERATOR) || user.rights.has(Rights::OPERATOR);
     if !is_staff {
         return Ok(AuditedAction::default());
@@ -199,14 +199,14 @@ const FIRST_ITEM_TIMEOUT: Duration = Duration::from_millis(300);
 #[utoipa::path(get, path = "/api/v1/auctions/{id}/chat/moderation", tag = "chat", params(("id" = String, Path)),
     responses((status = 200, body = ChatSettingsBody), Problems<401, 403, 404>))]
 pub async fn settings(
-    State(state): State<Arc<ChatService>>,
+    State(state): State<Arc<ModerationState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<ChatSettingsBody>, Problem> {
     let (shard, chats) = (state.routes.shard_of(&auction), &state.chats);
     // Fail fast for an unknown auction, which would otherwise wait for the timeout.
     read_visible(&state.routes, &auction, Freshness::AtLeast(0), Some(&user)).await?;
-    state.sellers.check_moderator(&state.rooms, &auction, &user).await?;
+    state.sellers.check_moderator(&auction, &user).await?;
     // A subscription starts with the settings.
     let mut event = state
         .routes

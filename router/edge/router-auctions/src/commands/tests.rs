@@ -1,6 +1,6 @@
 //! The OpenAPI description of a new auction agrees with its validation.
 
-use super::commands::input::AuctionInput;
+use super::input::AuctionInput;
 use auction::{Id, Rights};
 use router_auth::User;
 use serde_json::{Value, json};

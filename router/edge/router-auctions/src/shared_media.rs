@@ -1,6 +1,6 @@
 //! Deleting a draft deletes its images and videos, so a draft stays for as long as a copy of it shows them.
 
-use super::AuctionsState;
+use crate::AuctionsState;
 use auction::{AuctionId, Phase, Rights};
 use commerce_shows as shows;
 use marketplace::item_media::JobStatus;
@@ -25,7 +25,7 @@ pub async fn dependent_copy(state: &AuctionsState, original: &AuctionId) -> Resu
 }
 
 /// Refuses the deletion of a draft with a dependent copy. Other refusals are left to the shard.
-pub(super) async fn check_deletable(state: &AuctionsState, user: &User, draft: &AuctionId) -> Result<(), Problem> {
+pub(crate) async fn check_deletable(state: &AuctionsState, user: &User, draft: &AuctionId) -> Result<(), Problem> {
     let view = shows::read_lot(&state.commerce, draft).await?;
     let is_operator = user.rights.has(Rights::OPERATOR);
     if !view.is_some_and(|view| view.phase == Phase::Draft && (is_operator || view.definition.seller == user.id)) {

@@ -1,6 +1,6 @@
 //! Endpoints that read auctions: the list, one auction, its events, its export and its recent chat.
 
-use super::{
+use crate::{
     AuctionsState,
     lists::{CLOSED, group},
 };

@@ -1,25 +1,23 @@
-//! Refuses the bids of users to whose address a lot does not ship. The destination is in the bidder's token, and each
-//! edge caches the lot's rate table, which its room loads anyway.
-//!
-//! Such a bid is still sent, without the right to bid. Its shard then gives a retry its first verdict, and rejects a new
-//! bid with `auth`, which the edge reports as `no_shipping`.
+//! Decides whether a lot ships to a bidder. The destination is in the bidder's token, and each edge caches the lot's
+//! rate table, which its room loads anyway.
 //!
 //! A bid never waits for a table. If the cache has none, the bid passes, and a background task loads the table for later
 //! bids. The checkout checks again.
 
-use crate::auctions::ports::ShippingFees;
-use auction::{Actor, AuctionId, AuctionView, Phase, Reason, Rights, Verdict};
+use crate::ports::ShippingFees;
+use auction::{AuctionId, AuctionView, Phase};
 use commerce_core::context::Context;
 use commerce_types::shipping::{Destination, RateTable};
 use quick_cache::sync::Cache;
 use router_core::{
-    http::problem::{EdgeCode, Problem},
+    http::problem::Problem,
     ports::Freshness,
     routing::{RouteError, ShardRouter},
     util::shared_cache::SharedCache,
 };
+use router_live::ports::LotDestinations;
 use std::{
-    sync::Arc,
+    sync::{Arc, Weak},
     time::{Duration, Instant},
 };
 use tokio::sync::Semaphore;
@@ -35,6 +33,8 @@ type SharedRates = Option<Arc<RateTable>>;
 
 /// One edge's cache of rate tables.
 pub struct DestinationGate {
+    /// For the tasks that load tables.
+    this: Weak<DestinationGate>,
     routes: Arc<ShardRouter>,
     source: Arc<dyn ShippingFees>,
     commerce: Arc<Context>,
@@ -50,8 +50,13 @@ fn serves(rates: Option<&RateTable>, destination: &Destination) -> bool {
 }
 
 impl DestinationGate {
-    pub fn new(commerce: Arc<Context>, routes: Arc<ShardRouter>, source: Arc<dyn ShippingFees>) -> DestinationGate {
-        DestinationGate {
+    pub fn new(
+        commerce: Arc<Context>,
+        routes: Arc<ShardRouter>,
+        source: Arc<dyn ShippingFees>,
+    ) -> Arc<DestinationGate> {
+        Arc::new_cyclic(|this| DestinationGate {
+            this: this.clone(),
             routes,
             source,
             commerce,
@@ -59,7 +64,7 @@ impl DestinationGate {
             load_starts: Cache::new(MAX_CACHED_LOTS),
             load_slots: Arc::new(Semaphore::new(MAX_BACKGROUND_LOADS)),
             viewer_loads: SharedCache::new(MAX_CACHED_LOTS),
-        }
+        })
     }
 
     /// Records that a lot's frozen terms have no table.
@@ -94,18 +99,8 @@ impl DestinationGate {
             .is_some_and(|site| site.shipping.excludes(destination))
     }
 
-    /// Whether a bid passes, by what this edge has in memory. Without a destination, it touches nothing.
-    pub(in crate::auctions) fn allows(self: &Arc<Self>, lot: &AuctionId, destination: Option<&Destination>) -> bool {
-        let Some(destination) = destination else { return true };
-        let cached = self.frozen.get(lot);
-        if cached.is_none() {
-            self.load_in_background(lot);
-        }
-        !self.is_excluded(destination) && serves(cached.flatten().as_deref(), destination)
-    }
-
-    /// Like [`DestinationGate::allows`] for a pre-bid, which can afford to read the table.
-    pub(in crate::auctions) async fn allows_pre_bid(
+    /// Like [`LotDestinations::ships_to`] for a pre-bid, which can afford to read the table.
+    pub(crate) async fn allows_pre_bid(
         &self,
         lot: &AuctionView,
         destination: Option<&Destination>,
@@ -117,7 +112,7 @@ impl DestinationGate {
         Ok(!self.is_excluded(destination) && serves(rates.as_deref(), destination))
     }
 
-    fn load_in_background(self: &Arc<Self>, lot: &AuctionId) {
+    fn load_in_background(&self, lot: &AuctionId) {
         if self
             .load_starts
             .get(lot)
@@ -129,7 +124,7 @@ impl DestinationGate {
             return;
         };
         self.load_starts.insert(lot.clone(), Instant::now());
-        let gate = self.clone();
+        let Some(gate) = self.this.upgrade() else { return };
         let lot = lot.clone();
         erased::spawn(async move {
             let loaded = tokio::time::timeout(LOAD_INTERVAL, gate.read_by_id(&lot)).await;
@@ -148,30 +143,12 @@ impl DestinationGate {
     }
 }
 
-/// Whether a bid has kept the right to bid.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::auctions) enum Screening {
-    Passed,
-    Refused,
-}
-
-impl Screening {
-    /// Takes the right to bid from a bidder whose destination is not allowed.
-    pub(in crate::auctions) fn apply(is_allowed: bool, bidder: &mut Actor) -> Screening {
-        if is_allowed || !bidder.rights.has(Rights::BIDDER) {
-            return Screening::Passed;
+impl LotDestinations for DestinationGate {
+    fn ships_to(&self, lot: &AuctionId, destination: &Destination) -> bool {
+        let cached = self.frozen.get(lot);
+        if cached.is_none() {
+            self.load_in_background(lot);
         }
-        bidder.rights.0 &= !Rights::BIDDER.0;
-        Screening::Refused
-    }
-
-    /// Gives a refused bid's rejection its cause.
-    pub(in crate::auctions) fn explain(self, outcome: Result<Verdict, Problem>) -> Result<Verdict, Problem> {
-        match outcome {
-            Ok(verdict) if self == Screening::Refused && verdict.outcome == Err(Reason::Auth) => {
-                Err(Problem::edge(EdgeCode::NoShipping))
-            }
-            other => other,
-        }
+        !self.is_excluded(destination) && serves(cached.flatten().as_deref(), destination)
     }
 }

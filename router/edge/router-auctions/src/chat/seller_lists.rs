@@ -1,6 +1,6 @@
 //! The endpoints of a seller's barred users, banned words and moderators. See `commerce_core::seller_moderation`.
 
-use super::{moderation::parse_word, service::ChatService};
+use super::{ModerationState, moderation::parse_word};
 use api::{ModerationList, ModerationListChange, SellerModeration};
 use auction::{Id, Reason, Rights};
 use axum::extract::{Path, State};
@@ -38,13 +38,13 @@ fn body(lists: &SellerLists) -> axum::Json<SellerModeration> {
 #[utoipa::path(get, path = "/api/v1/sellers/{id}/moderation", tag = "chat", params(("id" = String, Path)),
     responses((status = 200, body = SellerModeration), Problems<401, 403, 404, 429>))]
 pub(crate) async fn get(
-    State(state): State<Arc<ChatService>>,
+    State(state): State<Arc<ModerationState>>,
     Path(seller): Path<String>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SellerModeration>, Problem> {
     state.limits.check_command(&user)?;
     let seller = parse_seller(&seller)?;
-    let lists = SellerLists::of(&state.rooms.commerce, &seller).await?;
+    let lists = SellerLists::of(&state.sellers.commerce, &seller).await?;
     if user.id != seller && !lists.moderators.contains(&user.id) {
         return Err(Problem::reason(Reason::Auth));
     }
@@ -64,7 +64,7 @@ pub(crate) async fn get(
     request_body = ModerationListChange,
     responses((status = 200, body = SellerModeration), Problems<401, 403, 404, 409, 422, 429, 504>))]
 pub(crate) async fn change(
-    State(state): State<Arc<ChatService>>,
+    State(state): State<Arc<ModerationState>>,
     Path(seller): Path<String>,
     AuthUser(user): AuthUser,
     Json(request): Json<ModerationListChange>,
@@ -80,7 +80,7 @@ pub(crate) async fn change(
         entry: parse_entry(&request)?,
         is_listed: request.listed,
     };
-    let lists = Arc::new(seller_moderation::change(&state.rooms.commerce, &operation).await?);
+    let lists = Arc::new(seller_moderation::change(&state.sellers.commerce, &operation).await?);
     state.sellers.lists.set(&operation.seller, lists.clone());
     Ok(body(&lists))
 }

@@ -1,4 +1,4 @@
-//! What live auctions need from orders. `router-orders` implements this trait, so that a change to orders does not
+//! What auctions need from orders. `router-orders` implements these traits, so that a change to orders does not
 //! recompile this crate and its dependents.
 
 use auction::AuctionView;
@@ -20,7 +20,7 @@ pub struct LotShipping {
     pub is_frozen: bool,
 }
 
-/// The shipping fees, which the bid path needs without the other terms.
+/// The shipping fees, which the check of a bid's destination needs without the other terms.
 #[erased::boxed]
 pub trait ShippingFees: Send + Sync {
     /// Reads the fees without a cache.

@@ -4,7 +4,7 @@
 //! list of bans, and rejects those guests' tokens. Active auctions get the ban at once, through their shards.
 
 use super::{BiddersState, standing::BidderRecord};
-use crate::auctions::bidders::set_banned_everywhere;
+use crate::bidders::set_banned_everywhere;
 use axum::extract::{Path, State};
 use commerce_core::bidders::guest_bans;
 use router_auth::{AuthUser, User};

@@ -3,13 +3,17 @@
 //! The price cannot rise once the lot has pre-bids. A raise would discard some and make the others pay more, and
 //! refusing only the raises that discard one would let the seller search for the hidden amounts.
 
-use super::{money, submit_action};
-use crate::auctions::{AuctionsState, queries::auction_body, show_rules};
+use super::submit_action;
+use crate::{AuctionsState, queries::auction_body, show_rules};
 use auction::{Action, AuctionId, AuctionView, Definition, Phase, Reason};
 use router_auth::User;
 use router_core::{
     dto::Amount,
-    http::{IdempotencyKey, problem::Problem, text::invalid},
+    http::{
+        IdempotencyKey,
+        problem::Problem,
+        text::{invalid, money},
+    },
     ports::Freshness,
 };
 use serde::Deserialize;

@@ -105,7 +105,7 @@ pub async fn new_lot_id(
 }
 
 /// Generates the id of a draft for a seller's rehearsal. A retry with the same key gets the same id.
-pub(super) async fn new_rehearsal_lot_id(
+pub(crate) async fn new_rehearsal_lot_id(
     cx: &Context,
     show: &str,
     seller: &Id,
