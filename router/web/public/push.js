@@ -10,6 +10,8 @@ const MINOR_DIGITS = {
 };
 
 function formatAmount(price, currency) {
+  // This worker may be older than the release that sent the message.
+  if (!Number.isFinite(price)) return '—';
   if (currency === 'KRW' && words.get('locale').startsWith('ko')) return `${price.toLocaleString('ko-KR')}원`;
   const digits = Number(Object.entries(MINOR_DIGITS).find(([, codes]) => codes.split(' ').includes(currency))?.[0] ?? 2);
   const money = new Intl.NumberFormat(words.get('locale'), {

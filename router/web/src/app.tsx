@@ -15,11 +15,13 @@ import { isImmersive, useImmersive, walletRequest } from './state/chrome';
 import { summary } from './state/mine';
 import { go, navigate, path } from './state/navigation';
 import { needsName } from './state/newaccount';
+import { reloadWhenOutdated } from './state/update';
 import { lazy } from './ui/kit/lazy';
 import { Toasts } from './ui/kit/toast';
 import { SignInDialog } from './ui/signin';
 import { Footer } from './ui/shell/footer';
 import { Header } from './ui/shell/header';
+import { UpdateNotice } from './ui/shell/update';
 import { Announcer } from './ui/announce';
 
 export { go, path };
@@ -186,6 +188,7 @@ export function App() {
   useEffect(() => {
     document.documentElement.lang = lang.value;
   }, [lang.value]);
+  useEffect(reloadWhenOutdated, []);
   useEffect(() => {
     document.addEventListener('click', onClick);
     return () => document.removeEventListener('click', onClick);
@@ -202,6 +205,7 @@ export function App() {
       {asksConsent && (users.bidder.value ?? users.seller.value) && <ConsentGate />}
       {walletRequest.value && <WalletSheet needs={walletRequest.value} onDone={closeWallet} onClose={closeWallet} />}
       {dataToken.value && <BannedDialog />}
+      <UpdateNotice />
       <Toasts />
       <Announcer />
       <Later />

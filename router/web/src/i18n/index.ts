@@ -2,6 +2,7 @@
 import { batch, computed, signal } from '@preact/signals';
 import { formatMoney } from '../core/money';
 import type { Problem } from '../core/types';
+import { lacksAmounts, noteMissingAmount } from '../net/release';
 import { localStore } from '../storage';
 import type { AreaKeys, Key, MainKey } from './en';
 import { particle } from './particles';
@@ -83,8 +84,16 @@ export function nameOf(prefix: string, value: string): string {
   return isKey(key) ? t(key) : value;
 }
 
-/** An amount in the reader's locale: `₩14,000` or `14,000원`. */
-export const money = (minor: number, currency: string): string => formatMoney(minor, currency, locale.value);
+/**
+ * An amount in the reader's locale: `₩14,000` or `14,000원`. A missing one is a dash, and makes an outdated page reload. Until
+ * it has, every amount is a dash, because it may be stale.
+ */
+export function money(minor: number | null | undefined, currency: string): string {
+  const isKnown = typeof minor === 'number' && Number.isFinite(minor) && typeof currency === 'string';
+  // Deferred, because this runs while the page renders.
+  if (!isKnown) queueMicrotask(noteMissingAmount);
+  return isKnown && !lacksAmounts.value ? formatMoney(minor, currency, locale.value) : '—';
+}
 
 /** A short count: `1,200`, `12K` or `1.2만`. */
 export const compact = (n: number): string => new Intl.NumberFormat(locale.value, n < 10_000 ? {} : { notation: 'compact', maximumFractionDigits: 1 }).format(n);

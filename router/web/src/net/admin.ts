@@ -7,6 +7,7 @@ import type { Problem } from '../core/types';
 import { tabStore } from '../storage';
 import { sendPatiently } from './busy';
 import { elsewhere, origin } from './origins';
+import { noteResponse } from './release';
 import { lapsed, ready, session } from './session';
 
 type Schemas = components['schemas'];
@@ -60,6 +61,7 @@ async function send(path: string, { method = 'GET', body, base, timeoutMs }: Req
     if (edge === origin()) elsewhere();
     throw adminError(caught);
   });
+  noteResponse(response);
   if (response.ok) return response;
   if (response.status === 401 && token && !apiToken.peek()) lapsed('bidder');
   const reply: Partial<Problem> & { refused?: Refusal } = await response.json().catch(() => ({}));

@@ -4,6 +4,7 @@ import type { paths } from '../core/openapi';
 import type { Auction, Problem } from '../core/types';
 import { type Body, client, Refused } from './client';
 import { elsewhere, origin } from './origins';
+import { holdReload, noteResponse } from './release';
 import { type Hat, lapsed, ready, session, signedIn } from './session';
 
 /** What a caught error says to people: whatever isn't a refusal has no words of its own. */
@@ -31,6 +32,8 @@ const { ask, call } = client({
   },
   lapsed: (hat) => hat && lapsed(hat),
   unreachable: elsewhere,
+  received: noteResponse,
+  writing: holdReload,
   alwaysWaits: true,
   busy: () => {
     waitingCalls.value += 1;
@@ -153,10 +156,6 @@ export async function listShownMedia(id: string, signal: AbortSignal) {
 }
 export const arrangeGoods = async (id: string, ids: string[]) => (await ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller' })).items;
 export const dropGood = async (id: string, good: string) => (await ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media: good }, hat: 'seller' })).items;
-
-export const getOrder = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}/order', { at: { id }, hat });
-export type OrderStep = Body<paths['/api/v1/auctions/{id}/order']['post']>;
-export const takeOrder = (id: string, body: OrderStep, hat: Hat) => ask('post', '/api/v1/auctions/{id}/order', { at: { id }, body, hat });
 
 /** One's own lists; only who has an account has any. */
 export type Which = 'watching' | 'bids' | 'sales' | 'bought';

@@ -37,6 +37,10 @@ export interface Site {
   unreachable?: () => void;
   /** A call has begun to wait for an overloaded edge. Returns the function to call when it stops waiting. */
   busy?: () => () => void;
+  /** Sees every response. */
+  received?: (response: Response) => void;
+  /** A call that changes something has begun. Returns the function to call when it has ended. */
+  writing?: () => () => void;
   /** Calls with `once` wait for an overloaded edge too, because its refusal has no effect. */
   alwaysWaits?: boolean;
 }
@@ -85,13 +89,19 @@ export function client(site: Site) {
     } catch {
       throw new Refused({ code: 'unavailable', title: 'unreachable', status: 0 });
     }
+    site.received?.(response);
     if (response.ok) return response;
     if (response.status === 401) site.lapsed?.(options.hat);
     const problem = await refusal(response);
     throw new Refused(problem, retryAfterMs(response, problem));
   }
 
-  async function call(path: string, options: Call = {}): Promise<Response> {
+  function call(path: string, options: Call = {}): Promise<Response> {
+    const ended = (options.method ?? 'GET') === 'GET' ? undefined : site.writing?.();
+    return callWithRetries(path, options).finally(ended);
+  }
+
+  async function callWithRetries(path: string, options: Call): Promise<Response> {
     const token = await site.token?.(options.hat);
     const headers = new Headers({ Accept: 'application/json, application/problem+json', ...options.headers });
     if (token) headers.set('Authorization', `Bearer ${token}`);

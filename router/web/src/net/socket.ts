@@ -16,9 +16,11 @@ import { withTimeout } from '../core/abort';
 import { advised, BUSY_PATIENCE_MS, busyDelayMs, comeBack, type Return } from '../core/backoff';
 import { OffsetEstimator } from '../core/clock';
 import { type Heartbeat, isUnanswered, nextBeat } from '../core/heartbeat';
+import { hasAmounts } from '../core/release';
 import type { Problem, ServerMessage } from '../core/types';
 import { retryAfterMs, sleep } from './busy';
 import { elsewhere, learnMore, moveTo, origin, socketAddress } from './origins';
+import { isOutdated, noteHello, noteMissingAmount } from './release';
 import { hasAccount, type Hat, lapsed, session } from './session';
 
 /** `busy`: the edge is up, but has refused the connection for now. */
@@ -213,6 +215,7 @@ export class Connection {
   #end(): void {
     connections.delete(this.#hat);
     this.#ended = true;
+    noteHello(undefined);
     this.#unwatch();
     window.removeEventListener('online', this.#wake);
     document.removeEventListener('visibilitychange', this.#wake);
@@ -278,13 +281,19 @@ export class Connection {
     } else if (message.t === 'hello') {
       this.node.value = { node: message.node, region: message.region };
       this.#hasHello = true;
+      noteHello(message.release);
       // A demo's nodes have an address each, which the page needs to fail over.
       if (message.demo) learnMore(message.edges);
       this.hlsBaseUrl = message.hls_base_url ?? '';
       this.#unixOffsetMs = message.unix_ms === undefined ? undefined : message.unix_ms - message.s;
     }
     const messages = message.t === 'batch' ? (message.frames as unknown as ServerMessage[]) : [message];
-    batch(() => messages.forEach((each) => this.#each((one) => one.message(each))));
+    batch(() => messages.forEach((each) => this.#deliver(each)));
+  }
+
+  #deliver(message: ServerMessage): void {
+    if (isOutdated.peek() && !hasAmounts(message)) noteMissingAmount();
+    else this.#each((one) => one.message(message));
   }
 
   #ping(): void {

@@ -7,6 +7,7 @@ import * as outbox from '../core/outbox';
 import type { Feeling, Problem, ServerMessage } from '../core/types';
 import type { DelayMeter } from '../net/delay';
 import { origin } from '../net/origins';
+import { holdReload } from '../net/release';
 import { type Hat, session } from '../net/session';
 import { connect, type Connection, type Link, type Subscriber } from '../net/socket';
 import { hearNames } from './names';
@@ -44,6 +45,7 @@ export abstract class Channel {
   /** The user whose messages are in the outbox. */
   #sender: string | undefined;
   #chatEpoch: number | undefined;
+  #allowReload = holdReload(() => this.outbox.peek().length > 0 || this.holdsReload());
 
   constructor(
     readonly id: string,
@@ -74,6 +76,8 @@ export abstract class Channel {
   protected abstract join(): void;
   protected abstract receive(message: ServerMessage): void;
   protected abstract hasPriority(): boolean;
+  /** Whether an outdated page must not reload now. */
+  protected abstract holdsReload(): boolean;
 
   protected opened(): void {
     this.join();
@@ -103,6 +107,7 @@ export abstract class Channel {
   }
 
   end(): void {
+    this.#allowReload();
     window.clearTimeout(this.#rejoin);
     window.clearTimeout(this.#outboxTimer);
     if (this.connection.drop(`room/${this.id}`)) this.connection.send({ t: 'leave', a: this.id });

@@ -14,6 +14,7 @@ import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } fr
 import { getAuction, getSnapshot, listEvents } from '../net/api';
 import type { DelayMeter } from '../net/delay';
 import { isClaimedBy } from '../net/orders';
+import { lacksAmounts } from '../net/release';
 import type { Hat } from '../net/session';
 import { watch } from '../net/watch';
 import { tabStore } from '../storage';
@@ -122,6 +123,12 @@ export class Room extends Channel {
     return this.latest.peek() !== undefined;
   }
 
+  protected override holdsReload(): boolean {
+    const { phase, stream } = this.auction.peek() ?? {};
+    const isOnAir = this.hat === 'seller' && stream != null && phase !== 'closed';
+    return phase === 'live' || phase === 'paused' || isOnAir || this.pending.peek() !== undefined;
+  }
+
   #refreshOwnBids(): void {
     if ((this.auction.peek()?.bids ?? 0) > 0) this.#tracker.peek()?.refresh();
   }
@@ -166,7 +173,8 @@ export class Room extends Channel {
 
   /** `max`: as much of it as it takes to lead, now and later. */
   bid(amount: number, max = false): void {
-    if (this.#bidder === undefined) return;
+    // The amount was derived from a price that the page no longer knows.
+    if (this.#bidder === undefined || lacksAmounts.peek()) return;
     this.#keep(bids.place(this.bids.value, freshId(), amount, performance.now(), this.#past(), max));
     this.connection.hurry();
   }

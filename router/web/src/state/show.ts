@@ -60,6 +60,12 @@ export class ShowRoom extends Channel {
     return this.lot.peek()?.latest.peek() !== undefined;
   }
 
+  /** A lot's `Room` holds the reload while it runs. A seller may be on air through an encoder. */
+  protected override holdsReload(): boolean {
+    const { phase, stream } = this.#reported.peek() ?? {};
+    return this.hat === 'seller' && phase !== 'ended' && (phase === 'live' || stream != null);
+  }
+
   protected override receive(message: ServerMessage): void {
     if (message.t === 'show') {
       if (message.a !== this.id) return;

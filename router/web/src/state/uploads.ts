@@ -2,6 +2,7 @@
 import { effect, signal } from '@preact/signals';
 import type { Problem } from '../core/types';
 import { problemOf } from '../net/api';
+import { holdReload } from '../net/release';
 import { upload } from '../net/upload';
 
 export interface Upload {
@@ -48,6 +49,8 @@ let lastEnqueued = Promise.resolve();
 export function enqueueUploads(owner: string, files: readonly File[]): void {
   lastEnqueued = startUploads(owner, files, lastEnqueued);
 }
+
+holdReload(() => uploads.peek().length > 0);
 
 const confirmUnload = (event: Event): void => event.preventDefault();
 effect(() => {

@@ -1,10 +1,10 @@
 /** Who may bid, on both sides: a bidder asks to be let in, and a seller answers. It is in no event: the seller polls, and the edge tells each bidder. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { formatMoney, parseMoney } from '../core/money';
+import { parseMoney } from '../core/money';
 import { refetcher } from '../core/refetch';
 import type { Auction, Bidder, Problem } from '../core/types';
-import { locale, reason, t } from '../i18n';
+import { money, reason, t } from '../i18n';
 import { askIn, letIn, listBidders, problemOf, type Standing } from '../net/api';
 import type { Hat } from '../net/session';
 import { watch } from '../net/watch';
@@ -44,7 +44,7 @@ export function Admission({ room, auction, children }: { room: Room; auction: Au
   const mine = bidders?.find((bidder) => bidder.who === room.me.value?.id);
   if (!auction.approval) return <>{children}</>;
   if (mine?.status === 'admitted') {
-    const limit = mine.up_to != null && t('admission.upTo', { amount: formatMoney(mine.up_to, auction.currency, locale.value) });
+    const limit = mine.up_to != null && t('admission.upTo', { amount: money(mine.up_to, auction.currency) });
     return <>{limit && <p class="hint" data-testid="limit">{limit}</p>}{children}</>;
   }
   const ask = () => {
@@ -109,7 +109,7 @@ function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; s
   };
   return (
     <li data-who={who} data-standing={standing}>
-      <p><strong>{name}</strong> <span class="faint">{t(`admission.is.${standing}`)}{upTo != null && ` · ${t('admission.upTo', { amount: formatMoney(upTo, auction.currency, locale.value) })}`}</span></p>
+      <p><strong>{name}</strong> <span class="faint">{t(`admission.is.${standing}`)}{upTo != null && ` · ${t('admission.upTo', { amount: money(upTo, auction.currency) })}`}</span></p>
       {!over && standing !== 'barred' && (
         <form class="row" onSubmit={admit}>
           <label class="quiet" for={`limit-${who}`}>{t('admission.limitOf', { name })}</label>

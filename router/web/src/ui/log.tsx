@@ -2,10 +2,9 @@
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { fillGaps, gapsBefore, logRows, withPast } from '../core/feed';
-import { formatMoney } from '../core/money';
 import { isMember, tailIfAmbiguous } from '../core/names';
 import type { Auction, AuctionEvent } from '../core/types';
-import { locale, t, tn } from '../i18n';
+import { money as formatAmount, t, tn } from '../i18n';
 import { listEvents } from '../net/api';
 import { shownName } from '../state/names';
 import { formatShift, formatSpan } from './words';
@@ -92,7 +91,7 @@ export function sellerName(id: string): string {
 }
 
 export function eventText(event: AuctionEvent, currency: string, me: string | undefined): string {
-  const money = (n: number) => formatMoney(n, currency, locale.value);
+  const money = (n: number) => formatAmount(n, currency);
   switch (event.ty) {
     case 'open':
       return t('log.open', { amount: money(event.price) });

@@ -64,7 +64,7 @@ async function announceOffers(stopped: AbortSignal): Promise<void> {
     const { kind, read, auction, title, amount, currency, at_ms: at } = item;
     const isLatest = items.find((other) => other.auction === auction) === item;
     if (kind !== 'offered' || read || !isLatest || !auction || !currency || stopped.aborted) continue;
-    tell({ key: `offered/${auction}/${at}`, kind, topic: 'payments', a: auction, title, price: amount ?? 0, currency });
+    tell({ key: `offered/${auction}/${at}`, kind, topic: 'payments', a: auction, title, price: amount ?? NaN, currency });
   }
 }
 

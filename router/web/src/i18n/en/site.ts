@@ -110,4 +110,6 @@ export const site = {
   'error.title': 'Something went wrong',
   'error.text': 'Reload the page to continue. Your bids are safe.',
   'error.reload': 'Reload',
+  'update.ready': 'An update is ready',
+  'update.needed': 'Reload to see current prices',
 } as const;

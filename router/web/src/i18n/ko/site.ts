@@ -112,4 +112,6 @@ export const site: Record<keyof typeof english, string> = {
   'error.title': '문제가 발생했어요',
   'error.text': '페이지를 새로고침해 주세요. 입찰 내역은 안전하게 저장되어 있어요.',
   'error.reload': '새로고침',
+  'update.ready': '새 버전이 나왔어요',
+  'update.needed': '현재 가격을 보려면 새로고침해 주세요',
 };

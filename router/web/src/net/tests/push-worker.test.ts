@@ -33,6 +33,11 @@ it('shows a notification while a page is visible', async () => {
   expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
 });
 
+it('invents no price when a later release has renamed it', async () => {
+  const renamed = JSON.stringify({ kind: 'outbid', auction: 'lamp', title: 'Lamp', amount: 1_200, currency: 'USD' });
+  expect(await push(renamed)).toMatchObject([{ body: 'Lamp: —' }]);
+});
+
 it('announces a show, which has no price', async () => {
   const live = JSON.stringify({ kind: 'live', show: 'show-1', title: 'Teaware', seller: 'Sora' });
   expect(await push(live)).toMatchObject([{ body: 'Sora is live: Teaware', tag: 'show-1', data: { show: 'show-1' } }]);

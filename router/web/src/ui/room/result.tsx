@@ -80,7 +80,7 @@ export function Celebration({ wins, isShowRunning }: { wins: Lot[]; isShowRunnin
         <span class="celebration-art">{lot.cover ? <img src={lot.cover} alt="" /> : <Trophy />}</span>
         <p class="celebration-title">{t('room.won')}</p>
         <p class="clamp">{lot.title}</p>
-        <p class="price money">{money(lot.price ?? 0, lot.currency)}</p>
+        <p class="price money">{money(lot.price, lot.currency)}</p>
         <WinStatus lot={lot} isShowRunning={isShowRunning} />
         <WinLink lot={lot} isShowRunning={isShowRunning} class="button big ink" />
         <button type="button" class="button ghost" onClick={() => dismiss(lot.auction)}>

@@ -96,7 +96,7 @@ function LotResult({ lot, sale }: { lot: Lot; sale: RecapLot | undefined }): VNo
         </a>
         {winner && (
           <p class="item-meta">
-            <strong class="money">{money(lot.price ?? 0, lot.currency)}</strong>
+            <strong class="money">{money(lot.price, lot.currency)}</strong>
             <span class="truncate">{partyName(winner, lot.winner_name)}</span>
           </p>
         )}

@@ -75,7 +75,7 @@ export function StartedLot({
         <LotSummary lot={lot}>
           {winner ? (
             <>
-              <b class="queue-sold">{money(lot.price ?? 0, lot.currency)}</b> ·{' '}
+              <b class="queue-sold">{money(lot.price, lot.currency)}</b> ·{' '}
               {lot.winner_name ?? personName(winner, undefined)}
             </>
           ) : outcome ? (
