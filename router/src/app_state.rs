@@ -476,7 +476,8 @@ impl AppState {
         let history = history_state(&services, &ports);
         let orders = wire!(OrdersState from services(routes, limits, tokens, audit, accounts, commerce, destinations):
             history; identities: router_orders::orders::IdentityCache::default(),
-            sale_terms: SharedCache::new(sale_terms::CAPACITY), failed_transfers: SharedCache::new(sale_terms::CAPACITY));
+            sale_terms: SharedCache::new(sale_terms::CAPACITY),
+            failed_transfers: SharedCache::new(sale_terms::CAPACITY));
         let auctions = wire!(AuctionsState
             from services(options, routes, limits, audit, accounts, submitter, auction_lists, commerce, destinations)
             from ports(chats, admin, media_jobs) from history(redactions);

@@ -10,6 +10,8 @@ const LAYERS: &[&str] = &["proto", "raft-store", "sfu", "router", "node", "chaos
 const CHAIN_MAX: usize = 16;
 /// Maximum shipped crates that an edit of `order-model` recompiles.
 const ORDER_MODEL_REBUILDS_MAX: usize = 14;
+/// The crates that take a bid from its socket to its shard. They reach commerce only through ports.
+const BID_PATH: &[&str] = &["router-core", "router-auth", "router-live", "router-socket"];
 
 /// The workspace crates that each crate may depend on, as drawn in docs/architecture.md. A name that ends in `*` stands
 /// for a family of crates, and the first matching row applies.
@@ -37,10 +39,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("bank-file", &[]),
     ("archive", &["egress", "erased", "pem-file", "placement", "metric-table"]),
     ("media-store", &["erased", "media-sandbox"]),
-    ("commerce-types", &["auction", "erased", "marketplace"]),
+    ("site-types", &["auction"]),
+    ("commerce-types", &["auction", "erased", "marketplace", "site-types"]),
     ("order-model", &["auction", "commerce-types", "marketplace"]),
     ("commerce*", &[
         "admission", "api", "auction", "commerce-*", "erased", "marketplace", "metric-table", "order-model",
+        "site-types",
     ]),
     ("portone-client", &["auction", "commerce-types", "egress", "erased"]),
     ("stripe-client", &["auction", "commerce-types", "egress", "erased"]),
@@ -53,12 +57,12 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     // Features register their topics in `router-watch`, so the socket imports none but live auctions.
     ("router-socket", &[
-        "admission", "api", "auction", "commerce-core", "commerce-shows", "commerce-types", "erased", "marketplace",
-        "placement", "router-auth", "router-core", "router-ephemeral", "router-live", "router-users", "router-watch",
+        "admission", "api", "auction", "erased", "marketplace", "placement", "router-auth", "router-core",
+        "router-ephemeral", "router-live", "router-watch", "site-types",
     ]),
     ("router*", &[
         "api", "archive", "auction", "commerce*", "marketplace", "media-store", "metric-table", "placement", "proto",
-        "admission", "bank-file", "egress", "erased", "router-*",
+        "admission", "bank-file", "egress", "erased", "router-*", "site-types",
     ]),
     ("web-bundle", &["router-core"]),
     ("local-cluster", &[]),
@@ -233,6 +237,27 @@ fn the_shipped_crates_form_no_long_chain() {
     let chains = compiled_for(&packages, "node");
     assert!(chains.len() > 40, "only {} crates were found", chains.len());
     assert!(chains.values().all(|length| *length <= CHAIN_MAX), "{chains:?}");
+}
+
+#[test]
+fn the_bid_path_builds_without_commerce() {
+    let packages = packages();
+    let is_commerce = |package: &&Package| package.manifest_path.as_str().contains("/router/commerce/");
+    let commerce = Vec::from_iter(packages.iter().filter(is_commerce).map(|package| package.name.as_str()));
+    assert!(
+        commerce.contains(&"commerce") && commerce.contains(&"order-model"),
+        "{commerce:?}"
+    );
+    let mut wrong = Vec::new();
+    for name in BID_PATH {
+        let compiled = compiled_for(&packages, name);
+        assert!(compiled.contains_key(name), "there is no crate {name}");
+        let imported = Vec::from_iter(compiled.into_keys().filter(|other| commerce.contains(other)));
+        if !imported.is_empty() {
+            wrong.push(format!("{name} depends on {}; use a port", imported.join(", ")));
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]

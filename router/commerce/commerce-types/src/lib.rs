@@ -1,5 +1,5 @@
-//! The types that every commerce crate shares: ids, errors, addresses, the declaration of a record kind, and the ports
-//! to payment providers. No I/O.
+//! The types that every commerce crate shares: addresses, the declaration of a record kind, and the ports to payment
+//! providers. The ids and errors are those of `site_types`. No I/O.
 
 pub mod activity;
 pub mod address;

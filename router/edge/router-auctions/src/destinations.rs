@@ -1,8 +1,8 @@
 //! Decides whether a lot ships to a bidder. The destination is in the bidder's token, and each edge caches the lot's
 //! rate table, which its room loads anyway.
 //!
-//! A bid never waits for a table. If the cache has none, the bid passes, and a background task loads the table for later
-//! bids. The checkout checks again.
+//! A bid never waits for a table. If the cache has none, the bid passes, and a background task loads the table for
+//! later bids. The checkout checks again.
 
 use crate::ports::ShippingFees;
 use auction::{AuctionId, AuctionView, Phase};

@@ -9,7 +9,6 @@ pub mod chat_update;
 pub mod dto;
 pub mod frames;
 pub mod http;
-mod ice_servers;
 pub mod metrics;
 pub mod notices;
 #[warn(missing_docs)]

@@ -3,6 +3,8 @@
 //! Every queue is bounded, and its field describes what happens when it is full. `node` fills these options from its
 //! configuration. Nothing in this crate reads the environment.
 
+mod ice_servers;
+
 use crate::http::trusted_proxies::Proxies;
 use api::BidderLevel;
 use auction::{Currency, Id, Money};

@@ -1,7 +1,7 @@
 //! Refuses the bids of users to whose address a lot does not ship.
 //!
-//! Such a bid is still sent, without the right to bid. Its shard then gives a retry its first verdict, and rejects a new
-//! bid with `auth`, which the edge reports as `no_shipping`.
+//! Such a bid is still sent, without the right to bid. Its shard then gives a retry its first verdict, and rejects a
+//! new bid with `auth`, which the edge reports as `no_shipping`.
 
 use auction::{Actor, Reason, Rights, Verdict};
 use router_core::http::problem::{EdgeCode, Problem};

@@ -8,7 +8,7 @@
 //! with the TURN servers (coturn's `use-auth-secret`), so those need no user list. The browser decides whether to use a
 //! relay.
 
-use crate::options::IceServers;
+use super::IceServers;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac;
 
