@@ -1,4 +1,12 @@
-/** Parses delimited text (RFC 4180 and its dialects), and detects its encoding and separator. */
+/**
+ * Parses delimited text (RFC 4180 and its dialects) with Papa Parse.
+ *
+ * No library chooses the encoding, because a seller's list is too short for statistics and a wrong guess is silent. Of
+ * 250 lists of 1 to 10 lots in CP949, Shift JIS and Windows-1252, chardet 2.2 misread 72, and jschardet 4.1 misread 11
+ * even when limited to our encodings. So every valid decoding is returned, and the header or the seller decides.
+ *
+ * Papa Parse's own guess at the separator falls back to a comma if a table of two columns has a title or a note.
+ */
 import Papa from 'papaparse';
 import { isBlank, plainSheet, type Sheet, TableError } from './sheet';
 

@@ -1,4 +1,10 @@
-/** Reads an XLSX workbook (ECMA-376 SpreadsheetML): its cells as text, and what is hidden, merged or struck through. */
+/**
+ * Reads an XLSX workbook (ECMA-376 SpreadsheetML): its cells as text, and what is hidden, merged or struck through.
+ *
+ * A price's currency and unit may be in its number format, and the libraries that read formats misread Korean ones.
+ * hucre 1.3 and xlsx-convert 5.14 both turn the built-in currency format into dollars and a Korean date into a number,
+ * and give the cells of a Hancom Office workbook the wrong styles.
+ */
 import { strFromU8, unzipSync } from 'fflate';
 import { builtInFormat, displayNumber, plainNumber } from './numbers';
 import { cellKey, type NumberStyle, plainSheet, ROWS_MAX, type Sheet, TableError } from './sheet';

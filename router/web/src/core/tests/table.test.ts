@@ -4,6 +4,7 @@ import { parseCsv } from '../table/csv';
 import { findHeader } from '../table/header';
 import { readTable } from '../table/read';
 import { parseXlsx } from '../table/xlsx';
+import { bytes as latin1 } from './importing';
 import { workbook } from './workbook';
 
 const file = (content: string | ArrayLike<number>): Blob =>
@@ -41,12 +42,52 @@ describe('delimited text', () => {
     ['Windows-1252 that is also valid CP949', [0x35, 0xb0, 0x43], '5°C'],
   ])('decodes %s', async (_, bytes, text) => expect(await read(bytes)).toEqual([[text]]));
 
+  it.each([
+    ['a title', 'Friday lots\nTitle;Price\nMug;1,50\nCup;2,50'],
+    ['a note', 'Title\tPrice\nMug\t1,50\nCup\t2,50\nPrices in EUR'],
+  ])('finds the separator of two columns with %s', async (_, text) => {
+    expect(await read(text)).toContainEqual(['Cup', '2,50']);
+  });
+
+  it.each([
+    ['euc-kr', '\xb4\xd9\xb0\xfc', '다관'],
+    ['shift_jis', '\x93S\x95r', '鉄瓶'],
+    ['windows-1252', 'Pi\xf1ata', 'Piñata'],
+  ])('offers a single word in %s beside its other readings', (encoding, title, expected) => {
+    const sheets = parseCsv(latin1(`Title,Price\r\n${title},1000\r\n`));
+    expect(sheets.length).toBeGreaterThan(1);
+    expect(sheets.find((sheet) => sheet.encoding === encoding)?.rows[1]).toEqual([expected, '1000']);
+  });
+
   it('names the row of a stray quote', async () => {
     await expect(read('Title,Price\nMug,1\n"Cup,2\nPot,3')).rejects.toMatchObject({ code: 'open_quote', row: 3 });
   });
 });
 
+const styledCell = (value: number, styles: string) =>
+  parseXlsx(workbook(`<row><c s="1"><v>${value}</v></c></row>`, styles), 'displayed')[0];
+const alternatives = (xml: string): string =>
+  `<mc:AlternateContent><mc:Choice Requires="hs">${xml}</mc:Choice><mc:Fallback>${xml}</mc:Fallback></mc:AlternateContent>`;
+
 describe('a workbook', () => {
+  it.each([
+    ['currency', 6, '46,000'],
+    ['accounting', 42, '46,000'],
+    ['Korean date', 31, '2025-12-09'],
+  ])('assumes no locale for the built-in %s format', (_, id, text) => {
+    expect(styledCell(46_000, `<cellXfs><xf/><xf numFmtId="${id}"/></cellXfs>`)?.rows).toEqual([[text]]);
+  });
+
+  it('reads the styles and fonts that Hancom Office wraps in alternatives', () => {
+    const sheet = styledCell(
+      15,
+      '<numFmts><numFmt numFmtId="164" formatCode="0&quot;만원&quot;"/></numFmts>' +
+        `<fonts>${alternatives('<font/>')}<font><strike/></font></fonts>` +
+        `<cellXfs><xf/>${alternatives('<xf numFmtId="164" fontId="1"/>')}<xf numFmtId="9"/></cellXfs>`,
+    );
+    expect(sheet).toMatchObject({ rows: [['15만원']], struck: new Set(['0,0']) });
+  });
+
   it('keeps row numbers, errors and significant digits', () => {
     const cells =
       '<c r="A3" t="inlineStr"><is><t>찻잔</t></is></c><c r="B3"><v>19.989999999999998</v></c>' +

@@ -20,7 +20,8 @@ function pack(sheets: { xml: string; isHidden?: boolean | undefined }[], styles 
 }
 
 /** A workbook with one sheet, whose `sheetData` element has this content. */
-export const workbook = (rows: string): Uint8Array => pack([{ xml: `<sheetData>${rows}</sheetData>` }]);
+export const workbook = (rows: string, styles = ''): Uint8Array =>
+  pack([{ xml: `<sheetData>${rows}</sheetData>` }], styles);
 
 export interface SheetSpec {
   /** `|` separates cells. A cell that starts with `@` is a number in `format`, and one with `~` is struck through. */
