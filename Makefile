@@ -85,9 +85,9 @@ bench: build ## run a benchmark: ARGS="bids --clients 64 --seconds 10", "failove
 bench-report: ## measure the figures of the README and docs/benchmarks.md; allow 90 minutes after the builds; needs root (ARGS: "--short", "--help")
 	PYTHONPATH=chaos/bench python3 -B -m report --target-dir $(TARGET) $(ARGS)
 
-bench-compare: build ## compare the CPU per bid, sale and video viewer with release 0.6.0 (built once per machine): ARGS="--costs sale --rounds 6"
-	.ci/release 0.6.0 out/rushroom-0.6.0
-	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-0.6.0 $(ARGS)
+bench-compare: build ## compare the CPU per bid, sale and video viewer with the last release (built once per machine): ARGS="--costs sale --rounds 6"
+	.ci/release out/rushroom-released
+	RUSHROOM_BIN=$(TARGET)/release/rushroom .ci/netns $(TARGET)/release/chaos bench compare --baseline out/rushroom-released $(ARGS)
 
 bench-peers: build ## compare bid throughput with etcd and BullMQ (builds them into out/peers): ARGS="--rounds 3 --seconds 8"
 	chaos/peers/install out/peers log

@@ -33,16 +33,13 @@ mod site;
 mod targets;
 mod user;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use cache::CachedSite;
 use footprint::Footprint;
 use harness::cluster;
 use report::Measurement;
 use serde_json::{Value, json};
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::PathBuf, time::Duration};
 use targets::Targets;
 
 pub(crate) use cache::SiteOptions;
@@ -64,12 +61,6 @@ pub(crate) struct GrowthOptions {
     /// Run only these parts, separated by commas.
     #[arg(long, value_delimiter = ',')]
     only: Vec<Part>,
-    /// A build of release 0.4.0, with which the CPU time of a restore is compared.
-    #[arg(long, value_name = "FILE")]
-    release_binary: Option<PathBuf>,
-    /// An earlier build, with which the CPU time of a bid and of a sale is compared.
-    #[arg(long, value_name = "FILE")]
-    earlier_binary: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -80,8 +71,6 @@ enum Part {
     Restore,
     /// Bytes written and backed up in a quiet hour.
     QuietHour,
-    /// CPU time of a bid and of a sale.
-    Trade,
     /// The cost of each request, and the size of an order and of an account.
     Reads,
 }
@@ -108,17 +97,9 @@ pub(crate) async fn growth(options: &GrowthOptions) -> Result<Value> {
         ..options.site.clone()
     };
     let binary = cluster::binary()?;
-    let release_binary = options.release_binary.as_deref().filter(|_| options.has(Part::Restore));
-    let earlier_binary = options.earlier_binary.as_deref().filter(|_| options.has(Part::Trade));
-    ensure!(
-        earlier_binary.is_some() || !options.only.contains(&Part::Trade),
-        "--only trade needs --earlier-binary"
-    );
-    let (small, large, release, earlier) = tokio::try_join!(
+    let (small, large) = tokio::try_join!(
         Box::pin(cache::get_or_fill(&options.site, &binary)),
         Box::pin(cache::get_or_fill(&larger, &binary)),
-        baseline(&larger, release_binary),
-        baseline(&larger, earlier_binary),
     )?;
     let mut results = json!({"bench": "growth", "seed": larger.seed, "nodes": larger.nodes});
     for (size, site) in [("small", &small), ("large", &large)] {
@@ -130,25 +111,15 @@ pub(crate) async fn growth(options: &GrowthOptions) -> Result<Value> {
         Box::pin(targets.measure_starts(&small, &large)).await?;
     }
     if options.has(Part::Restore) {
-        targets.measure_restores(&small, &large, release.as_ref()).await?;
+        targets.measure_restores(&small, &large).await?;
     }
     if options.has(Part::QuietHour) {
         targets.measure_quiet_hours(&small, &large).await?;
-    }
-    match &earlier {
-        Some(earlier) => targets.measure_trade(earlier, &large).await?,
-        None if options.has(Part::Trade) => eprintln!("bids and sales are not compared without --earlier-binary"),
-        None => {}
     }
     if options.has(Part::Reads) {
         Box::pin(compare_reads(&mut results, options, &small, &large)).await?;
     }
     Ok(results)
-}
-
-async fn baseline(options: &SiteOptions, binary: Option<&Path>) -> Result<Option<CachedSite>> {
-    let Some(binary) = binary else { return Ok(None) };
-    Box::pin(cache::get_or_fill(options, binary)).await.map(Some)
 }
 
 async fn compare_reads(

@@ -1,7 +1,5 @@
 //! The storage targets: starts, quiet hours and restores must cost what changed, and not all of history.
 //!
-//! `--release-binary` and `--earlier-binary` name the builds for the relative targets. Each fills its own larger site.
-//!
 //! | Figure | Definition | Target |
 //! |---|---|---|
 //! | `start_cpu_ms`, `start_read_kb` | From the spawn until idle; mean of three copies | 1.5 times the smaller site |
@@ -9,10 +7,7 @@
 //! | `quiet_hour_written_kb` | All that the nodes write, with the WAL and the archive, less the backup | 1.5 times |
 //! | `quiet_hour_backup_kb` | Growth of an encrypted continuous backup in a directory | 1.5 times |
 //! | `restore_node_peak_mib`, `restore_cli_peak_mib` | Peak resident sets | 1.5 times |
-//! | `restore_cpu_us_per_order` | The command, and the nodes until they are idle | 0.2 of the release |
-//! | `bid_cpu_us` | 8,000 bids over HTTP on 16 lots | 1.05 of the earlier build |
-//! | `sale_cpu_us` | 400 sales after a start, until their jobs have finished | 1.05 |
-//! | `scrubbed_sale_cpu_us` | The same, until the next scrub round has stored them | 1.05 |
+//! | `restore_cpu_us_per_order` | The command, and the nodes until they are idle | None |
 //!
 //! Bytes are `rchar` and `wchar` of `/proc/PID/io`. They include cached reads, the log and HTTP responses, but not the
 //! mapped files of the search index. The restored backup has a fresh checkpoint; `chaos bench restore` measures the
@@ -21,12 +16,11 @@
 mod backup;
 mod quiet_hour;
 mod restore;
-mod trade;
 mod usage;
 
 use super::cache::CachedSite;
 use crate::resource_usage::{anonymous_mib, round1};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use usage::Usage;
 
@@ -48,14 +42,14 @@ impl<'a> Targets<'a> {
         }
     }
 
-    fn record(&mut self, name: &str, labels: [&str; 2], values: [f64; 2]) {
-        for (label, value) in labels.into_iter().zip(values) {
+    fn record(&mut self, name: &str, values: [f64; 2]) {
+        for (label, value) in SIZES.into_iter().zip(values) {
             self.results[format!("{name}_{label}")] = json!(round1(value));
         }
     }
 
-    fn compare(&mut self, name: &'static str, labels: [&str; 2], values: [f64; 2], target: f64) {
-        self.record(name, labels, values);
+    fn compare(&mut self, name: &'static str, values: [f64; 2], target: f64) {
+        self.record(name, values);
         let [base, measured] = values;
         let ratio = measured / base;
         let is_met = measured > 0.0 && ratio <= target;
@@ -70,9 +64,9 @@ impl<'a> Targets<'a> {
 
     pub(super) async fn measure_starts(&mut self, small: &CachedSite, large: &CachedSite) -> Result<()> {
         let both = [mean_start(small).await?, mean_start(large).await?];
-        self.compare("start_cpu_ms", SIZES, both.map(|start| start.cpu_ms), 1.5);
-        self.compare("start_read_kb", SIZES, both.map(|start| start.read_kb), 1.5);
-        self.compare("idle_memory_mib", SIZES, both.map(|start| start.memory_mib), 1.3);
+        self.compare("start_cpu_ms", both.map(|start| start.cpu_ms), 1.5);
+        self.compare("start_read_kb", both.map(|start| start.read_kb), 1.5);
+        self.compare("idle_memory_mib", both.map(|start| start.memory_mib), 1.3);
         Ok(())
     }
 
@@ -80,56 +74,21 @@ impl<'a> Targets<'a> {
         let measure = |site| Box::pin(quiet_hour::measure(site));
         let (small, large) = tokio::try_join!(measure(small), measure(large)).context("measuring a quiet hour")?;
         let both = [small, large];
-        self.compare("quiet_hour_written_kb", SIZES, both.map(|hour| hour.written_kb), 1.5);
-        self.compare("quiet_hour_backup_kb", SIZES, both.map(|hour| hour.backup_kb), 1.5);
-        self.record("quiet_hour_cpu_ms", SIZES, both.map(|hour| hour.cpu_ms));
-        self.record("quiet_checkpoints", SIZES, both.map(|hour| hour.checkpoints_per_shard));
+        self.compare("quiet_hour_written_kb", both.map(|hour| hour.written_kb), 1.5);
+        self.compare("quiet_hour_backup_kb", both.map(|hour| hour.backup_kb), 1.5);
+        self.record("quiet_hour_cpu_ms", both.map(|hour| hour.cpu_ms));
+        self.record("quiet_checkpoints", both.map(|hour| hour.checkpoints_per_shard));
         Ok(())
     }
 
-    /// `release` has the size of `large`.
-    pub(super) async fn measure_restores(
-        &mut self,
-        small: &CachedSite,
-        large: &CachedSite,
-        release: Option<&CachedSite>,
-    ) -> Result<()> {
+    pub(super) async fn measure_restores(&mut self, small: &CachedSite, large: &CachedSite) -> Result<()> {
         let small = Box::pin(restore::measure(small)).await?;
         let large = Box::pin(restore::measure(large)).await?;
         let both = [small, large];
-        self.compare("restore_node_peak_mib", SIZES, both.map(|cost| cost.node_peak_mib), 1.5);
-        self.compare("restore_cli_peak_mib", SIZES, both.map(|cost| cost.cli_peak_mib), 1.5);
-        self.record("restore_cli_cpu_ms", SIZES, both.map(|cost| cost.cli_cpu_ms));
-        self.record(
-            "restore_cpu_us_per_order",
-            SIZES,
-            both.map(|cost| cost.cpu_us_per_order),
-        );
-        let Some(release) = release else {
-            eprintln!("a restore's CPU is not compared without --release-binary");
-            return Ok(());
-        };
-        let release = Box::pin(restore::measure(release)).await?;
-        let per_order = [release.cpu_us_per_order, large.cpu_us_per_order];
-        self.compare("restore_cpu_us_per_order", ["release", "large"], per_order, 0.2);
-        Ok(())
-    }
-
-    /// Both sites run at once, so that other work on the machine slows them alike.
-    pub(super) async fn measure_trade(&mut self, earlier: &CachedSite, large: &CachedSite) -> Result<()> {
-        ensure!(earlier.dir != large.dir, "--earlier-binary is the binary under test");
-        let measure = |site| Box::pin(trade::measure(site));
-        let (earlier, large) = tokio::try_join!(measure(earlier), measure(large)).context("measuring sales")?;
-        let both = [earlier, large];
-        let labels = ["earlier", "large"];
-        self.compare("bid_cpu_us", labels, both.map(|cost| cost.bid_us), 1.05);
-        self.compare("sale_cpu_us", labels, both.map(|cost| cost.sale_us), 1.05);
-        self.compare(
-            "scrubbed_sale_cpu_us",
-            labels,
-            both.map(|cost| cost.scrubbed_sale_us),
-            1.05,
-        );
+        self.compare("restore_node_peak_mib", both.map(|cost| cost.node_peak_mib), 1.5);
+        self.compare("restore_cli_peak_mib", both.map(|cost| cost.cli_peak_mib), 1.5);
+        self.record("restore_cli_cpu_ms", both.map(|cost| cost.cli_cpu_ms));
+        self.record("restore_cpu_us_per_order", both.map(|cost| cost.cpu_us_per_order));
         Ok(())
     }
 }
@@ -165,9 +124,9 @@ mod tests {
     fn a_target_is_missed_by_a_higher_ratio_and_by_an_empty_measurement() {
         let mut results = json!({});
         let mut targets = Targets::new(&mut results);
-        targets.compare("at_limit", SIZES, [10.0, 15.0], 1.5);
-        targets.compare("above", SIZES, [10.0, 15.1], 1.5);
-        targets.compare("empty", SIZES, [10.0, 0.0], 1.5);
+        targets.compare("at_limit", [10.0, 15.0], 1.5);
+        targets.compare("above", [10.0, 15.1], 1.5);
+        targets.compare("empty", [10.0, 0.0], 1.5);
         assert_eq!(results["missed_targets"], "above empty");
         assert_eq!(results["above_ratio"], 1.51);
     }
