@@ -92,14 +92,14 @@ npm_ready() {
 deny_ready() {
   command -v cargo-deny >/dev/null || [ -x "$OUT/tools/deny/bin/cargo-deny" ] ||
     micromamba create -q -y -p "$OUT/tools/deny" -c conda-forge cargo-deny=0.19.0 ||
-    CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$OUT/tools/deny" --target-dir "$OUT/tools/target" cargo-deny@0.20.2 || return 1
+    CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$OUT/tools/deny" --target-dir "$OUT/tools/target" cargo-deny@0.22.3 || return 1
   rm -rf "$OUT/tools/target"
 }
 
 nextest_ready() {
   command -v cargo-nextest >/dev/null || [ -x "$OUT/tools/nextest/bin/cargo-nextest" ] ||
     micromamba create -q -y -p "$OUT/tools/nextest" -c conda-forge cargo-nextest=0.9.132 ||
-    cargo install --quiet --locked --debug --root "$OUT/tools/nextest" cargo-nextest@0.9.132
+    cargo install --quiet --locked --debug --root "$OUT/tools/nextest" cargo-nextest@0.9.155
 }
 
 actionlint_ready() {
