@@ -22,8 +22,6 @@ SHARDS = 4
 FIRST_PORT = 18000
 # A test-only value for `cluster.secret`. Recorded fixtures depend on it.
 SECRET = "0123456789abcdef" * 4
-# Releases whose binaries report another version.
-REPORTED_VERSIONS = {"0.2.0": "0.1.0"}
 
 
 # With only this handler, urllib uses no proxy, follows no redirect and raises no error for a 4xx or 5xx status.
@@ -57,7 +55,7 @@ def run(*arguments: str | Path, clock_offset_s: int = 0) -> subprocess.Completed
 def require_release(version: str, checkout: Path) -> None:
     """Raises `ValueError` unless the binary is a build of `checkout`, as far as its version and its API show."""
     reported = run("--version").stdout.split()[1]
-    if reported != REPORTED_VERSIONS.get(version, version):
+    if reported != version:
         raise ValueError(f"{binary()} is version {reported}, not {version}")
     if json.loads(run("openapi").stdout) != json.loads((checkout / "docs/openapi.json").read_bytes()):
         raise ValueError(f"{binary()} is not a build of {checkout}: their OpenAPI documents differ")
@@ -151,8 +149,8 @@ class Node:
         self.grpc = f"127.0.0.1:{self.grpc_port}"
         self.process: subprocess.Popen[bytes] | None = None
 
-    def founder(self) -> str:
-        """Returns this node's row of `cluster.founders`."""
+    def member_row(self) -> str:
+        """Returns this node's row of `cluster.initial_members`."""
         addresses = f"grpc={self.grpc} http={self.http} trunk=127.0.0.1:{self.trunk_port}"
         return f"id={self.id} zone={self.zone} region=local {addresses}"
 
@@ -216,7 +214,7 @@ class Cluster:
             "media.record_free_bytes": "0",
         }
         if size > 1:
-            self.settings["cluster.founders"] = ";".join(node.founder() for node in self.nodes)
+            self.settings["cluster.initial_members"] = ";".join(node.member_row() for node in self.nodes)
         self.settings |= settings or {}
         # How far the nodes' wall clock is ahead of this machine's, from their next start.
         self.clock_offset_s = 0

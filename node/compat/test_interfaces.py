@@ -1,10 +1,10 @@
-"""The build under test offers every interface of every release."""
+"""The build under test offers every current interface of the latest release."""
 
 import json
 import unittest
 
 from cluster import binary
-from interfaces import asyncapi, cli, config, deploy, gateway, grpc, metrics, openapi, routes, snapshot, sources
+from interfaces import asyncapi, cli, config, deploy, gateway, grpc, intended, metrics, openapi, routes, snapshot, sources
 from interfaces.program import output
 from interfaces.record import running_node
 from interfaces.snapshot import REPOSITORY
@@ -12,16 +12,12 @@ from interfaces.snapshot import REPOSITORY
 
 class InterfaceTest(unittest.TestCase):
     def assert_compatible(self, name, breaks):
-        checked = []
-        for version in snapshot.releases(name):
-            # A release that left an interface as it was needs no check of its own.
-            if (released := snapshot.load(version, name)) in checked:
-                continue
-            checked.append(released)
-            with self.subTest(release=version):
-                found = breaks(released)
-                if found:
-                    self.fail("\n  ".join([f"this build breaks the interface of {version} ({name}.json):", *found]))
+        """`breaks` compares the build with a snapshot."""
+        unintended, unused = intended.separate(name, breaks(snapshot.load(name)))
+        release = snapshot.directory().parent.name
+        if unintended:
+            self.fail("\n  ".join([f"this build breaks the interface of {release} ({name}.json):", *unintended]))
+        self.assertEqual(unused, [], "intended.py lists breaks that this build does not make")
 
 
 class Binaries(InterfaceTest):
@@ -37,7 +33,7 @@ class Binaries(InterfaceTest):
         self.assert_compatible("config", lambda released: config.breaks(released, binary()))
 
     def test_commands_and_flags(self):
-        self.assert_compatible("cli", lambda released: cli.breaks(released, binary().parent))
+        self.assert_compatible("cli", lambda released: cli.breaks(released, binary()))
 
     def test_gateway(self):
         self.assert_compatible("gateway", lambda released: gateway.breaks(released, REPOSITORY / gateway.COMMAND))

@@ -1,25 +1,12 @@
-"""The checks of every interface but HTTP and WebSocket report each kind of break, and allow aliases."""
+"""The checks of every interface but HTTP and WebSocket report each kind of break."""
 
-import sys
 import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
 from cluster import binary
-from interfaces import cli, config, deploy, gateway, grpc, metrics, record, snapshot, sources
-
-# Stands in for a build that renamed `lanes.window`. MODE selects how much of the old name it keeps.
-RENAMED_KEY = """
-import os, sys
-if sys.argv[2] == "default":
-    print("[proposer]\\nmax_in_flight = 256")
-elif sys.argv[2] == "doc":
-    print("| `proposer.max_in_flight` | `RUSHROOM_PROPOSER_MAX_IN_FLIGHT` | integer (proposals) | `256` | Limit. |")
-elif "--config" in sys.argv:
-    print("lanes.window is deprecated: use proposer.max_in_flight", file=sys.stderr)
-elif MODE == "alias":
-    sys.exit(not os.environ.get("RUSHROOM_LANES_WINDOW", "1").isdigit())
-"""
+from interfaces import cli, config, deploy, gateway, grpc, intended, metrics, record, snapshot, sources
 
 PROTO = """
 package p;
@@ -34,9 +21,9 @@ enum Kind { NONE = 0; HELD = 1; }
 
 
 class Config(unittest.TestCase):
-    def breaks(self, name, rushroom=None, **changes):
-        key = snapshot.load("0.1.0", "config")["keys"].get(name, {}) | changes
-        return config.breaks({"keys": {name: key}}, rushroom or binary())
+    def breaks(self, name, **changes):
+        key = snapshot.load("config")["keys"].get(name, {}) | changes
+        return config.breaks({"keys": {name: key}}, binary())
 
     def test_removed_key(self):
         found = self.breaks("absent.key", variable="RUSHROOM_ABSENT_KEY", default=1, unit="", accepts=[])
@@ -58,17 +45,11 @@ class Config(unittest.TestCase):
             self.breaks("node.drain_ms", default="5000")[0], "released defaults in a file: .*node.drain_ms"
         )
 
-    def test_ignored_variable(self):
+    def test_changed_variable(self):
         self.assertEqual(
-            self.breaks("node.zone", variable="RUSHROOM_ABSENT_KEY"), ["variable RUSHROOM_ABSENT_KEY: ignored"]
+            self.breaks("node.zone", variable="RUSHROOM_ZONE"),
+            ['config key node.zone: variable changed from "RUSHROOM_ZONE" to "RUSHROOM_NODE_ZONE"'],
         )
-
-    def test_alias_passes_only_if_its_variable_is_read(self):
-        for mode, expected in (("alias", []), ("no variable", ["variable RUSHROOM_LANES_WINDOW: ignored"])):
-            program = Path(self.enterContext(tempfile.TemporaryDirectory()), "rushroom")
-            program.write_text(f"#!{sys.executable}\nMODE = {mode!r}\n{RENAMED_KEY}")
-            program.chmod(0o755)
-            self.assertEqual(self.breaks("lanes.window", program), expected)
 
 
 class CommandLine(unittest.TestCase):
@@ -77,7 +58,7 @@ class CommandLine(unittest.TestCase):
             "commands": {command: {"needs": []}},
             "arguments": {f"{command} {name}": argument for name, argument in arguments.items()},
         }
-        return [finding.partition(" (")[0] for finding in cli.breaks(released, binary().parent)]
+        return [finding.partition(" (")[0] for finding in cli.breaks(released, binary())]
 
     def test_removed_command(self):
         self.assertEqual(self.breaks("rushroom admin absent", {}), ["rushroom admin absent: removed"])
@@ -100,26 +81,25 @@ class CommandLine(unittest.TestCase):
         self.assertEqual(self.breaks("rushroom admin status", arguments), expected)
 
     def test_new_required_argument(self):
-        self.assertEqual(self.breaks("chaos check", {}), ["chaos check #1: now required"])
+        self.assertEqual(self.breaks("rushroom admin completion", {}), ["rushroom admin completion #1: now required"])
         self.assertIn("rushroom node cert --ca: now required", self.breaks("rushroom node cert", {}))
         self.assertEqual(self.breaks("rushroom config", {}), ["rushroom config: now needs a subcommand"])
         self.assertIn("rushroom node cert: now needs one of a group of flags", self.breaks("rushroom node cert", {}))
 
     def test_refused_values(self):
         arguments = {
-            "--scene": {"takes_value": True, "values": ["dark", "absent"], "sample": "dark"},
+            "--script": {"takes_value": True, "values": ["smoke", "absent"], "sample": "smoke"},
             "--seed": {"takes_value": True, "sample": "text"},
         }
-        expected = ["chaos-sim --scene: value absent is refused", "chaos-sim --seed: value text is refused"]
-        self.assertEqual(self.breaks("chaos-sim", arguments), expected)
+        expected = ["rushroom demo --script: value absent is refused", "rushroom demo --seed: value text is refused"]
+        self.assertEqual(self.breaks("rushroom demo", arguments), expected)
 
     def test_flag_that_cannot_be_repeated(self):
         arguments = {"--seed": {"takes_value": True, "sample": "1", "repeats": True}}
-        self.assertEqual(self.breaks("chaos-sim", arguments), ["chaos-sim --seed: no longer accepted twice"])
+        self.assertEqual(self.breaks("rushroom demo", arguments), ["rushroom demo --seed: no longer accepted twice"])
 
-    def test_hidden_names_pass(self):
-        self.assertEqual(self.breaks("rushroom node", {"--die-with": {"takes_value": True, "sample": "1"}}), [])
-        self.assertEqual(self.breaks("chaos bench storm-load", {}), [])
+    def test_hidden_flag_counts_as_removed(self):
+        self.assertEqual(self.breaks("rushroom node", {"--die-with": {}}), ["rushroom node --die-with: removed"])
 
 
 class Metrics(unittest.TestCase):
@@ -138,17 +118,16 @@ class Metrics(unittest.TestCase):
             ["metric rushroom_old: type changed from counter to gauge", "metric rushroom_old: label shard was removed"],
         )
 
-    def test_aliases_pass(self):
+    def test_metric_that_is_emitted_in_a_loop(self):
         self.assertEqual(self.breaks('for name in [NEW, OLD] { counter!(name, "shard" => s).increment(1); }'), [])
-        self.assertEqual(self.breaks('const ALIASES: Table = &[(OLD, NEW)]; counter!(NEW, "shard" => s);'), [])
 
     def test_table_row_counts_only_with_the_released_name_and_an_emission(self):
-        row = 'ROW: Counter = "rushroom_new"{}, "help";'
+        row = 'ROW: Counter = "rushroom_{}", "help";'
         emission = 'counter!(ROW, "shard" => s);'
         removed = ["metric rushroom_old: removed"]
-        self.assertEqual(self.breaks(row.format(' or "rushroom_old"') + emission), [])
-        self.assertEqual(self.breaks(row.format("") + emission), removed)
-        self.assertEqual(self.breaks(row.format(' or "rushroom_old"')), removed)
+        self.assertEqual(self.breaks(row.format("old") + emission), [])
+        self.assertEqual(self.breaks(row.format("new") + emission), removed)
+        self.assertEqual(self.breaks(row.format("old")), removed)
 
 
 class Grpc(unittest.TestCase):
@@ -207,7 +186,7 @@ class SourceNames(unittest.TestCase):
 
 class Gateway(unittest.TestCase):
     def test_ignored_variable(self):
-        cases = snapshot.load("0.4.0", "gateway")["cases"]
+        cases = snapshot.load("gateway")["cases"]
         program = Path(self.enterContext(tempfile.TemporaryDirectory()), "gateway")
         for variable, case, aspect in (
             ("MTX_SRTADDRESS", "own addresses", "listeners"),
@@ -234,7 +213,14 @@ class Deploy(unittest.TestCase):
         )
 
 
+class IntendedBreaks(unittest.TestCase):
+    def test_other_findings_and_unused_patterns_are_reported(self):
+        with mock.patch.dict(intended.BREAKS, sources=["stage a: removed", "stage b: removed"]):
+            separated = intended.separate("sources", ["stage a: removed", "stage ab: removed"])
+        self.assertEqual(separated, (["stage ab: removed"], ["stage b: removed"]))
+
+
 class Recorder(unittest.TestCase):
     def test_refuses_to_overwrite_a_release(self):
         with self.assertRaisesRegex(FileExistsError, "recorded once"):
-            record.record("0.1.0", snapshot.REPOSITORY)
+            record.record(snapshot.directory().parent.name, snapshot.REPOSITORY)

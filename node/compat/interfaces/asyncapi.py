@@ -24,9 +24,8 @@ def breaks(released: Json, current: Json) -> list[str]:
     for sender, direction in SENDERS.items():
         comparison = Comparison(released["schemas"], current["schemas"], direction)
         for name, old in released[sender].items():
-            # A frame is identified on the wire by its `t` field, so a message of another name may stand in for it.
-            new = current[sender].get(name) or {
-                "oneOf": [frame for other, frame in current[sender].items() if other.split()[0] == name.split()[0]]
-            }
-            found += comparison.breaks(f"{sender} frame {name}", old, new)
+            if name in current[sender]:
+                found += comparison.breaks(f"{sender} frame {name}", old, current[sender][name])
+            else:
+                found.append(f"{sender} frame {name}: removed")
     return found + named_breaks(released["schemas"], current["schemas"], released["client"], released["server"])

@@ -1,28 +1,19 @@
-"""Commands, flags and their environment variables, for programs built with clap.
+"""The commands and flags that `rushroom --help` shows, and their environment variables.
 
-Help text supplies defaults and required arguments. Whether a released name or value works is decided by the program's
-parser, so hidden aliases pass. Every probe ends in `--help`, so no command runs.
+Help text supplies the names, the defaults and the required arguments. The parser decides whether a released value
+works. Every probe ends in `--help`, so no command runs.
 """
 
-import functools
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 from .program import Outcome, check_each, run
 from .snapshot import Json
 
-PROGRAMS = ("rushroom", "chaos", "chaos-sim")
-# Help text omits these. The recorder checks their number against the sources.
-HIDDEN_COMMANDS = {"rushroom admin": ["go"], "rushroom wal": ["bench"], "chaos bench": ["audience-load", "storm-load"]}
-HIDDEN_FLAGS = {"rushroom gateway": ["--die-with", "--ffprobe"], "rushroom node": ["--die-with"]}
 AGE_RECIPIENT = "age1psf9n28sef2ek2u26vknlv8rck83n2q3cdwqkclxfge00w5mtyvql6z5kf"
 # The parser takes any text for these. A realistic value keeps passing if a later release validates them earlier.
 EXAMPLES = {
-    "chaos alerts --only": "slow",
-    "chaos bench media --only": "str0m",
-    "chaos bench peers --only": "etcd",
-    "chaos-sim --plant": "all",
     "rushroom admin backup --encrypt-to": AGE_RECIPIENT,
     "rushroom admin backup --to": "file:///backups",
     "rushroom admin backup list #1": "file:///backups",
@@ -57,11 +48,8 @@ ENTRY = re.compile(
 )
 
 
-# Releases repeat most of each other's probes.
-@functools.cache
-def _probe(directory: Path, command: str, *arguments: str) -> Outcome:
-    program, *path = command.split()
-    return run(directory / program, *path, *arguments, "--help")
+def _probe(rushroom: Path, command: str, *arguments: str) -> Outcome:
+    return run(rushroom, *command.split()[1:], *arguments, "--help")
 
 
 def parse_help(text: str) -> Json:
@@ -84,68 +72,54 @@ def parse_help(text: str) -> Json:
             "default": "".join(re.findall(r"\[default: ([^\]]*)\]", details)[-1:]),
             "variable": "".join(re.findall(r"\[env: (\w+)", details)),
         }
-        arguments[name] = {key: value for key, value in properties.items() if value}
+        aliases = re.findall(r"--[\w-]+", "".join(re.findall(r"\[alias(?:es)?: ([^\]]*)\]", details)))
+        for spelling in (name, *aliases):
+            arguments[spelling] = {key: value for key, value in properties.items() if value}
     commands = re.findall(r"^  (\w[\w-]*)", rest.partition("Commands:\n")[2].partition("\n\n")[0], re.MULTILINE)
     # A required choice among flags is shown as `<--one <X>|--other>`.
     needs = {"a subcommand": "<COMMAND>" in mandatory, "one of a group of flags": "<--" in " ".join(mandatory)}
     return {"arguments": arguments, "commands": commands, "needs": [what for what, needed in needs.items() if needed]}
 
 
-def _find_flag(directory: Path, command: str, flag: str, listed: Json) -> tuple[str, Json] | None:
-    """Identifies a flag that the help text omits. The parser's error names the flag that an alias stands for."""
-    outcome = _probe(directory, command, flag)
-    takes_value = not outcome.ok
-    if outcome.ok:
-        outcome = _probe(directory, command, f"{flag}=x")
-    if not (named := re.search(r"(?:value is required|unexpected value 'x') for '(--[\w-]+)", outcome.stderr)):
-        return None
-    return named[1], listed.get(named[1], {"takes_value": True} if takes_value else {})
-
-
-def describe(directory: Path, programs: Sequence[str]) -> Json:
+def describe(rushroom: Path) -> Json:
     commands: Json = {}
     arguments: Json = {}
-    pending = list(programs)
+    pending = ["rushroom"]
     while pending:
         command = pending.pop()
-        outcome = _probe(directory, command)
+        outcome = _probe(rushroom, command)
         if not outcome.ok:
             raise RuntimeError(f"`{command} --help` failed: {outcome.error}")
         page = parse_help(outcome.stdout)
         commands[command] = {"needs": page["needs"]}
-        for flag in HIDDEN_FLAGS.get(command, []):
-            if not (hidden := _find_flag(directory, command, flag, {})):
-                raise RuntimeError(f"`{command}` has no hidden flag {flag}")
-            page["arguments"][flag] = hidden[1]
         del page["arguments"]["--help"]
-        _add_samples(directory, command, page["arguments"])
+        _add_samples(rushroom, command, page["arguments"])
         arguments |= {f"{command} {name}": argument for name, argument in page["arguments"].items()}
-        children = page["commands"] + HIDDEN_COMMANDS.get(command, [])
-        pending += [f"{command} {child}" for child in children if child != "help"]
+        pending += [f"{command} {child}" for child in page["commands"] if child != "help"]
     return {"commands": commands, "arguments": arguments}
 
 
-def _add_samples(directory: Path, command: str, arguments: Json) -> None:
+def _add_samples(rushroom: Path, command: str, arguments: Json) -> None:
     for name, argument in arguments.items():
         if not argument.get("takes_value"):
             continue
         # The first candidate that the parser accepts stands for the argument's type: text, a list, a float, an integer.
         text = EXAMPLES.get(f"{command} {name}", "text")
         for value in argument.get("values") or [text, "1,2", "0.5", argument.get("default", "1"), "1"]:
-            if _probe(directory, command, *_spell(name, value, arguments)).ok:
+            if _probe(rushroom, command, *_spell(name, value, arguments)).ok:
                 argument["sample"] = argument.get("default", value) if value == "text" else value
                 break
         else:
             raise RuntimeError(f"`{command}` accepts no sample for {name}: add one to EXAMPLES")
         # A second value of a positional argument would go to the next one, if there is one.
         has_next = name.startswith("#") and f"#{int(name[1:]) + 1}" in arguments
-        if not has_next and _accepts_twice(directory, command, name, arguments):
+        if not has_next and _accepts_twice(rushroom, command, name, arguments):
             argument["repeats"] = True
 
 
-def _accepts_twice(directory: Path, command: str, name: str, arguments: Json) -> bool:
+def _accepts_twice(rushroom: Path, command: str, name: str, arguments: Json) -> bool:
     words = _spell(name, arguments[name]["sample"], arguments)
-    return _probe(directory, command, *words, words[-1]).ok
+    return _probe(rushroom, command, *words, words[-1]).ok
 
 
 def _spell(name: str, value: str, arguments: Json) -> list[str]:
@@ -155,44 +129,38 @@ def _spell(name: str, value: str, arguments: Json) -> list[str]:
     return [f"{name}={value}"]
 
 
-def breaks(released: Json, directory: Path) -> list[str]:
+def breaks(released: Json, rushroom: Path) -> list[str]:
     arguments: dict[str, Json] = {command: {} for command in released["commands"]}
     for full_name, argument in released["arguments"].items():
         command, _, name = full_name.rpartition(" ")
         arguments[command][name] = argument
     return check_each(
-        lambda command: _command_breaks(directory, command, released["commands"][command], arguments[command]),
+        lambda command: _command_breaks(rushroom, command, released["commands"][command], arguments[command]),
         arguments,
     )
 
 
-def _command_breaks(directory: Path, command: str, old: Json, arguments: Json) -> Iterator[str]:
-    outcome = _probe(directory, command)
+def _command_breaks(rushroom: Path, command: str, old: Json, arguments: Json) -> Iterator[str]:
+    outcome = _probe(rushroom, command)
     # A removed subcommand can be mistaken for a positional argument of its parent, whose help is then printed.
-    if not outcome.ok or (" " in command and outcome.stdout == _probe(directory, command.rpartition(" ")[0]).stdout):
+    if not outcome.ok or (" " in command and outcome.stdout == _probe(rushroom, command.rpartition(" ")[0]).stdout):
         yield f"{command}: removed"
         return
     page = parse_help(outcome.stdout)
     yield from (f"{command}: now needs {what}" for what in page["needs"] if what not in old["needs"])
-    listed, required, kept = page["arguments"], set(), {}
+    listed, kept = page["arguments"], {}
     for name, argument in arguments.items():
-        found = (name, listed[name]) if name in listed else None
-        if not found and name.startswith("-"):
-            found = _find_flag(directory, command, name, listed)
-        if not found:
+        if name not in listed:
             yield f"{command} {name}: removed"
             continue
-        current_name, new = found
-        if argument.get("required"):
-            required.add(current_name)
-        changes = list(_changes(argument, new))
+        changes = list(_changes(argument, listed[name]))
         yield from (f"{command} {name}: {change}" for change in changes)
         if not changes:
             kept[name] = argument
-    yield from (
-        f"{command} {name}: now required" for name in listed if listed[name].get("required") and name not in required
-    )
-    yield from _refused_values(directory, command, kept, arguments)
+    for name, argument in listed.items():
+        if argument.get("required") and not arguments.get(name, {}).get("required"):
+            yield f"{command} {name}: now required"
+    yield from _refused_values(rushroom, command, kept, arguments)
 
 
 def _changes(old: Json, new: Json) -> Iterator[str]:
@@ -203,14 +171,14 @@ def _changes(old: Json, new: Json) -> Iterator[str]:
             yield f"{aspect} changed from {old[aspect]} to {new.get(aspect)}"
 
 
-def _refused_values(directory: Path, command: str, kept: Json, arguments: Json) -> Iterator[str]:
+def _refused_values(rushroom: Path, command: str, kept: Json, arguments: Json) -> Iterator[str]:
     samples = {name: argument["sample"] for name, argument in kept.items() if "sample" in argument}
     # One process checks all samples. Only a failure needs one process for each, to name the argument.
     together = [value if name.startswith("#") else f"{name}={value}" for name, value in samples.items()]
-    all_accepted = not together or _probe(directory, command, *together).ok
+    all_accepted = not together or _probe(rushroom, command, *together).ok
     for name, sample in samples.items():
         for value in kept[name].get("values", [] if all_accepted else [sample]):
-            if not (outcome := _probe(directory, command, *_spell(name, value, arguments))).ok:
+            if not (outcome := _probe(rushroom, command, *_spell(name, value, arguments))).ok:
                 yield f"{command} {name}: value {value} is refused ({outcome.error})"
-        if kept[name].get("repeats") and not _accepts_twice(directory, command, name, arguments):
+        if kept[name].get("repeats") and not _accepts_twice(rushroom, command, name, arguments):
             yield f"{command} {name}: no longer accepted twice"

@@ -1,10 +1,8 @@
 """Config keys and their environment variables.
 
-`rushroom config check` decides whether a released name works, so an alias passes. Defaults and units come from
-`config default` and `config doc`, under the key that an alias stands for.
+Keys, defaults and units come from `config default` and `config doc`. `config check` decides whether a value works.
 """
 
-import functools
 import json
 import re
 import tempfile
@@ -16,8 +14,6 @@ from typing import Any
 from .program import Outcome, check_each, output, run
 from .snapshot import Json
 
-# Not a valid value of any key except those that take free text.
-INVALID = "?"
 # Values to record for keys that parse their text. `config check` opens no connection.
 EXAMPLES = {
     "auth.operators": ["alice,bob"],
@@ -25,7 +21,9 @@ EXAMPLES = {
     "backup.url": ["file:///backups"],
     "bidders.min_level": ["account"],
     "bidders.new_limits": ["KRW=1000,USD=10"],
-    "cluster.founders": ["id=1 zone=a region=local grpc=127.0.0.1:8081 http=http://127.0.0.1:8080 trunk=127.0.0.1:9"],
+    "cluster.initial_members": [
+        "id=1 zone=a region=local grpc=127.0.0.1:8081 http=http://127.0.0.1:8080 trunk=127.0.0.1:9"
+    ],
     "cluster.secret": ["0" * 64],
     "grpc.listen": ["[::1]:9"],
     "http.listen": ["[::1]:9"],
@@ -35,8 +33,8 @@ EXAMPLES = {
     "media.announce": ["127.0.0.1", "::1"],
     "media.hls_base_url": ["http://127.0.0.1:9"],
     "media.ip": ["::1"],
-    "media.ip_also": ["::1"],
     "media.rtmp_url": ["rtmp://127.0.0.1:9"],
+    "media.secondary_ip": ["::1"],
     "media.srt_url": ["srt://127.0.0.1:9"],
     "payments.payouts": ["bank_file"],
     "payments.portone.mode": ["test", "live"],
@@ -47,6 +45,7 @@ EXAMPLES = {
     "telemetry.format": ["json"],
     "turn.urls": ["stun:127.0.0.1:9"],
 }
+DEPRECATED = {"limits.scheduler_lag_ms", "telemetry.deprecated_metrics"}
 # Any other unit is a noun for what is counted, and may be reworded.
 UNITS = {"us", "ms", "s", "min", "h", "days", "bytes", "KiB", "MiB", "GiB", "bytes/s", "bits/s", "ppm", "%"}
 UNIT_SPELLINGS = {"milliseconds": "ms", "seconds": "s", "minutes": "min", "hours": "h"}
@@ -72,7 +71,7 @@ def documented(rushroom: Path) -> Json:
 
 
 def describe(rushroom: Path) -> Json:
-    keys = documented(rushroom)
+    keys = {name: key for name, key in documented(rushroom).items() if name not in DEPRECATED}
     for name, key in keys.items():
         default = key["default"]
         if isinstance(default, bool):
@@ -91,12 +90,6 @@ def _text(value: Any) -> str:
 
 def _check(rushroom: Path, *arguments: str, env: dict[str, str] | None = None) -> Outcome:
     return run(rushroom, "config", "check", *arguments, env=env)
-
-
-# Releases repeat most of each other's values.
-@functools.cache
-def _check_variable(rushroom: Path, variable: str, value: str) -> Outcome:
-    return _check(rushroom, env={variable: value})
 
 
 def _check_file(rushroom: Path, values: Json) -> Outcome:
@@ -122,30 +115,14 @@ def breaks(released: Json, rushroom: Path) -> list[str]:
 
 
 def _key_breaks(rushroom: Path, name: str, old: Json, current: Json) -> Iterator[str]:
-    new = current.get(name) or _alias_target(rushroom, name, current)
-    if new is None:
-        yield f"config key {name}: removed, or `config check` does not name the key that replaces it"
+    if name not in current:
+        yield f"config key {name}: removed"
         return
-    for aspect in ("default", "unit"):
+    for aspect in ("variable", "default", "unit"):
         # Compared as JSON, because 0 == False in Python.
-        if (before := json.dumps(old[aspect])) != (after := json.dumps(new[aspect])):
+        if (before := json.dumps(old[aspect])) != (after := json.dumps(current[name][aspect])):
             yield f"config key {name}: {aspect} changed from {before} to {after}"
     variable = old["variable"]
     for value in old["accepts"]:
-        if not (outcome := _check_variable(rushroom, variable, value)).ok:
+        if not (outcome := _check(rushroom, env={variable: value})).ok:
             yield f"config key {name}: {variable}={value} is refused: {outcome.error}"
-    if variable != new["variable"] and not _is_read(rushroom, variable):
-        yield f"variable {variable}: ignored"
-
-
-def _alias_target(rushroom: Path, alias: str, current: Json) -> Json | None:
-    """Finds the documented key in the deprecation warning or in the type error that the alias causes."""
-    # No key takes a list of floats. An unknown key with a "did you mean" hint still fails the checks of the defaults.
-    named = re.findall(r"\w+(?:\.\w+)+", _check_file(rushroom, {alias: [0.5]}).stderr)
-    return next((current[name] for name in named if name in current), None)
-
-
-def _is_read(rushroom: Path, variable: str) -> bool:
-    """An unknown variable is refused only in a known section, so acceptance alone does not show that it is read."""
-    outcome = _check(rushroom, env={variable: INVALID})
-    return not outcome.ok or variable in outcome.stderr or not _check(rushroom, env={f"{variable}_UNKNOWN": ""}).ok

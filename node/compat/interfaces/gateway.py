@@ -1,4 +1,4 @@
-"""The encoder gateway's command, variables, ports, stream URLs and exit codes, whatever language it is written in.
+"""The encoder gateway's command, variables, ports, stream URLs and exit codes.
 
 Each case starts the gateway, and observes its listening sockets, the key checks that it sends to a mock cluster when
 ffmpeg publishes, and its exit code. The mock refuses every key, so no media is relayed.
@@ -98,9 +98,8 @@ def _bench(command: Path) -> Iterator[Bench]:
         raise RuntimeError("the gateway listens on every address: run this inside .ci/netns")
     with tempfile.TemporaryDirectory() as name, MockCluster() as cluster:
         files = Path(name)
-        for program in (files / "ffmpeg", files / "ffprobe"):
-            program.write_text(FFMPEG_STAND_IN)
-            program.chmod(0o755)
+        (files / "ffmpeg").write_text(FFMPEG_STAND_IN)
+        (files / "ffmpeg").chmod(0o755)
         issue = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out cert.pem"
         subject = ["-subj", "/CN=gateway", "-addext", "subjectAltName=IP:127.0.0.1"]
         subprocess.run([*issue.split(), *subject], cwd=files, capture_output=True, check=True)

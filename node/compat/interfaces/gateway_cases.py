@@ -8,8 +8,10 @@ from .snapshot import Json
 REQUIRED = {"RUSHROOM_URL": "{cluster}", "WHIP_FFMPEG": "{files}/ffmpeg"}
 CERTIFICATE = {"MTX_RTMPSERVERCERT": "{files}/cert.pem", "MTX_RTMPSERVERKEY": "{files}/key.pem"}
 PASSPHRASE = {"MTX_PATHDEFAULTS_SRTPUBLISHPASSPHRASE": "test-only-passphrase"}
-RTMP_PATH = "live/lot-1?key=a.b-c"
-SRT_URL = "srt://127.0.0.1:8890?streamid=publish:live/lot-1:key=a.b-c"
+# It has the form of a stream key, and no cluster accepts it.
+KEY = f"rr1.lot-1.seller.1.2.{'x' * 43}"
+RTMP_PATH = f"live/{KEY}"
+SRT_URL = f"srt://127.0.0.1:8890?streamid={KEY}"
 
 
 def _case(*publish: str, **variables: str) -> Json:
@@ -24,8 +26,6 @@ CASES = {
     "URL with a path": _case(RUSHROOM_URL="{cluster}/api"),
     "ffmpeg on the PATH": _case() | {"variables": {"RUSHROOM_URL": "{cluster}", "PATH": "{files}:/usr/bin:/bin"}},
     "absent ffmpeg": _case(WHIP_FFMPEG="{files}/absent"),
-    "own ffprobe": _case(FFPROBE="{files}/ffprobe"),
-    "absent ffprobe": _case(FFPROBE="{files}/absent"),
     "budget": _case(GATEWAY_TRANSCODE_CORES="1", GATEWAY_TRANSCODE_STREAMS="3"),
     "no transcoding": _case(GATEWAY_TRANSCODE_CORES="0"),
     "invalid cores": _case(GATEWAY_TRANSCODE_CORES="many"),
@@ -49,5 +49,4 @@ CASES = {
     "RTMPS without a certificate": _case(MTX_RTMPENCRYPTION="strict"),
     "SRT with the passphrase": _case(f"{SRT_URL}&passphrase=test-only-passphrase", **PASSPHRASE),
     "SRT without the passphrase": _case(SRT_URL, **PASSPHRASE),
-    "unknown MediaMTX setting": _case(MTX_LOGLEVEL="debug"),
 }

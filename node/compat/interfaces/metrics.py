@@ -18,8 +18,8 @@ from .snapshot import Json
 
 NAME = r'(?:"rushroom_\w+"|[\w:]+)'
 EMISSION = re.compile(rf"\b(counter|gauge|histogram)!\(\s*({NAME})([^;]*?)(?=;|\b(?:counter|gauge|histogram)!|\Z)")
-# A row of `metric_table::declare!`: the constant, the recorded name, and the other names that it is exported under.
-TABLE_ROW = re.compile(r'(\w+): (?:Counter|Gauge|Histogram) =\s*"(rushroom_\w+)"((?:\s+(?:as|or) "\w+")*)')
+# A row of `metric_table::declare!`: the constant and the name.
+TABLE_ROW = re.compile(r'(\w+): (?:Counter|Gauge|Histogram) =\s*(?:"\w+"\s+as )?"(rushroom_\w+)"')
 
 
 def declared(root: Path) -> Json:
@@ -31,14 +31,9 @@ def declared(root: Path) -> Json:
 
 
 def parse_source(code: str) -> Json:
-    """Finds the emitted metrics, named by a literal, a constant, or a loop over an array of those.
-
-    An alias counts only if its metric is emitted. It is declared in the metric's table row or, in release 0.2.0, by a
-    tuple of the two names.
-    """
-    rows = TABLE_ROW.findall(code)
+    """Finds the emitted metrics, named by a literal, a constant, or a loop over an array of those."""
     constants = dict(re.findall(r'const (\w+): &str =\s*"(rushroom_\w+)"', code))
-    constants |= {constant: name for constant, name, _ in rows}
+    constants |= dict(TABLE_ROW.findall(code))
 
     def names(text: str) -> list[str]:
         words = [constants.get(word, word) for word in re.findall(r"\w+", text)]
@@ -51,13 +46,6 @@ def parse_source(code: str) -> Json:
         for name in names(argument) or names("".join(loops[-1:])):
             labels = {*re.findall(r'"(\w+)"\s*=>', rest), *metrics.get(name, {}).get("labels", [])}
             metrics[name] = {"type": kind, "labels": sorted(labels)}
-    for pair in re.findall(rf"(?<![\w!])\(\s*{NAME},\s*{NAME},?\s*\)", code):
-        emitted = [name for name in names(pair) if name in metrics]
-        if len(emitted) == 1:
-            metrics |= dict.fromkeys(names(pair), metrics[emitted[0]])
-    for _, name, aliases in rows:
-        if name in metrics:
-            metrics |= dict.fromkeys(names(aliases), metrics[name])
     return metrics
 
 

@@ -2,22 +2,22 @@
 
     RUSHROOM_BIN=RELEASE_BUILD/rushroom ../../.ci/netns python3 -m interfaces.record VERSION CHECKOUT
 
-`chaos` and `chaos-sim` of the release must be in the same directory as `rushroom`, unless `--programs` omits them.
-It needs PyYAML, which the Python of `.ci/compat install` has.
+They replace those of the previous release. It needs PyYAML, which the Python of `.ci/pytest install` has.
 """
 
 import argparse
 import contextlib
 import json
-import re
+import shutil
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 from cluster import Cluster, binary, require_release
 
 from . import asyncapi, cli, config, deploy, gateway, grpc, metrics, openapi, routes, snapshot, sources
+from .deprecated import without_deprecated
 from .program import output
 from .snapshot import Json
 
@@ -28,31 +28,28 @@ SETTLE_S = 5
 @contextlib.contextmanager
 def running_node() -> Iterator[str]:
     """Starts one node, runs the metrics workload on it, and yields its base URL."""
-    settings = {"auth.guest_sellers": "true"}
+    settings = {"auth.guest_sellers": "true", "telemetry.deprecated_metrics": "false"}
     with tempfile.TemporaryDirectory() as directory, Cluster(Path(directory), 1, settings) as cluster:
         metrics.run_workload(cluster.nodes[0].http)
         yield cluster.nodes[0].http
 
 
-def describe(rushroom: Path, checkout: Path, programs: Sequence[str]) -> dict[str, Json]:
+def describe(rushroom: Path, checkout: Path) -> dict[str, Json]:
     code = "".join(sources.rust_code(path) for path in sources.files(checkout, ".rs"))
-    known = sum(len(names) for table in (cli.HIDDEN_COMMANDS, cli.HIDDEN_FLAGS) for names in table.values())
-    if (hidden := len(re.findall(r"\bhide = true", code))) != known:
-        raise ValueError(f"the sources hide {hidden} commands and flags, but cli.py lists {known}")
     declared = metrics.declared(checkout)
-    if unparsed := {name for _, name, _ in metrics.TABLE_ROW.findall(code)} - declared.keys():
+    if unparsed := {name for _, name in metrics.TABLE_ROW.findall(code)} - declared.keys():
         raise ValueError(f"metrics.py finds no call that emits {', '.join(sorted(unparsed))}")
-    document = json.loads(output(rushroom, "openapi"))
+    document = without_deprecated(json.loads(output(rushroom, "openapi")))
     http = openapi.describe(document)
     with running_node() as base_url:
         time.sleep(SETTLE_S)
         served, exported = routes.describe(base_url, http), metrics.scrape(base_url)
     return {
         "openapi": http,
-        "asyncapi": asyncapi.describe(json.loads(output(rushroom, "asyncapi"))),
+        "asyncapi": asyncapi.describe(without_deprecated(json.loads(output(rushroom, "asyncapi")))),
         "routes": served,
         "config": config.describe(rushroom),
-        "cli": cli.describe(rushroom.parent, programs),
+        "cli": cli.describe(rushroom),
         "metrics": {"declared": declared, "exported": exported},
         "grpc": grpc.describe(checkout),
         "sources": sources.describe(checkout, document),
@@ -61,12 +58,13 @@ def describe(rushroom: Path, checkout: Path, programs: Sequence[str]) -> dict[st
     }
 
 
-def record(version: str, checkout: Path, programs: Sequence[str] = cli.PROGRAMS) -> None:
+def record(version: str, checkout: Path) -> None:
     target = snapshot.RELEASED / version / "interfaces"
     if target.exists():
         raise FileExistsError(f"{target} exists: the snapshots of a release are recorded once")
     require_release(version, checkout)
-    snapshots = describe(binary(), checkout, programs)
+    snapshots = describe(binary(), checkout)
+    shutil.rmtree(snapshot.directory())
     target.mkdir(parents=True)
     for name, content in snapshots.items():
         (target / f"{name}.json").write_text(snapshot.render(content))
@@ -76,10 +74,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("version")
     parser.add_argument("checkout", type=Path, help="the source tree of the release")
-    parser.add_argument("--programs", nargs="+", choices=cli.PROGRAMS, default=cli.PROGRAMS)
     options = parser.parse_args()
     try:
-        record(options.version, options.checkout, options.programs)
+        record(options.version, options.checkout)
     except (FileExistsError, ValueError) as error:
         parser.error(str(error))
 

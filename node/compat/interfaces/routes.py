@@ -14,14 +14,14 @@ UNLISTED_ROUTES = [
     "GET /metrics",
     "GET /readyz",
     "GET /ws",
-    "OPTIONS /api/v1/auctions/{id}/goods",
+    "OPTIONS /api/v1/auctions/{id}/media",
 ]
 PAGES = [
     *("/", "/cluster", "/developers", "/me", "/purchases", "/sales", "/search", "/staff", "/studio"),
     *("/a/{auction}", "/checkout/{auction}", "/orders/{auction}", "/studio/{auction}"),
     *("/problems/{code}", "/s/{show}", "/studio/shows/{show}", "/u/{user}"),
     *("/privacy", "/terms", "/studio/prepare/{show}"),
-    *("/activity", "/unsubscribe"),
+    *("/activity", "/receipts/{auction}", "/unsubscribe"),
 ]
 
 

@@ -185,9 +185,6 @@ def _narrowed(old: Json, new: Json) -> list[str]:
     """Returns the keywords by which `new` refuses or reinterprets a request that `old` accepted."""
     if "const" in old:
         return []
-    if old.get("format") == "int32":
-        # The releases described a `u32` like this, and refused anything larger.
-        old = {"maximum": 2**32 - 1, **old}
     keywords = [key for key in LOWER_BOUNDS if key in new and (key not in old or new[key] > old[key])]
     keywords += [key for key in UPPER_BOUNDS if key in new and (key not in old or new[key] < old[key])]
     keywords += [key for key in sorted(new.keys() - UNDERSTOOD) if new[key] != old.get(key)]

@@ -1,7 +1,6 @@
 """Reads and writes snapshots: JSON files of named sections, with one item on each line so that a diff is readable."""
 
 import json
-from itertools import dropwhile
 from pathlib import Path
 from typing import Any
 
@@ -11,17 +10,14 @@ RELEASED = Path(__file__).resolve().parents[1] / "released"
 REPOSITORY = Path(__file__).resolve().parents[3]
 
 
-def releases(name: str) -> list[str]:
-    """Returns the releases from the first one that has this snapshot."""
-    recorded = sorted(RELEASED.glob("*/interfaces"))
-    versions = [path.parent.name for path in dropwhile(lambda path: not (path / f"{name}.json").exists(), recorded)]
-    if not versions:
-        raise FileNotFoundError(f"no {name} snapshots in {RELEASED}")
-    return versions
+def directory() -> Path:
+    """Only the latest release has snapshots."""
+    (found,) = RELEASED.glob("*/interfaces")
+    return found
 
 
-def load(version: str, name: str) -> Json:
-    snapshot: Json = json.loads((RELEASED / version / "interfaces" / f"{name}.json").read_text())
+def load(name: str) -> Json:
+    snapshot: Json = json.loads((directory() / f"{name}.json").read_text())
     return snapshot
 
 

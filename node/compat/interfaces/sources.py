@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .snapshot import REPOSITORY, Json
+from .snapshot import Json
 
 SKIPPED_DIRECTORIES = {"target", "node_modules", "out", "dist", "tests", "testkit", "compat"}
 
@@ -50,11 +50,4 @@ def describe(root: Path, openapi_document: Json) -> Json:
 
 
 def breaks(released: Json, current: Json) -> list[str]:
-    """An alert may be merged into another, provided that the link which it prints still leads to a runbook."""
-    runbooks = (REPOSITORY / "docs/operations/runbooks.md").read_text()
-    return [
-        f"{kind} {name}: removed"
-        for kind, names in released.items()
-        for name in names
-        if name not in current[kind] and not (kind == "alert" and f'<a id="{name.lower()}">' in runbooks)
-    ]
+    return [f"{kind} {name}: removed" for kind, names in released.items() for name in names if name not in current[kind]]
