@@ -6,15 +6,17 @@ import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import * as act from './lib/people.mjs';
 
-const LATER = '999.0.0';
+const [EARLIER, LATER] = ['0.0.1', '999.0.0'];
+const DRAINING = 4503;
 /** The delay before an idle page's reload, which `Math.random` keeps at its minimum here, and a margin. */
 const IDLE_MS = 8_000;
+const SETTINGS = { RUSHROOM_AUTH_GUEST_SELLERS: 'true', RUSHROOM_CLUSTER_SHARDS: '2' };
 const TIMEOUT = { timeout: 180_000 };
 
 let cluster;
 let chrome;
 
-before(async () => ([chrome, cluster] = await Promise.all([b.launch(), startEmptyNode('update')])), TIMEOUT);
+before(async () => ([chrome, cluster] = await Promise.all([b.launch(), startEmptyNode('update', SETTINGS)])), TIMEOUT);
 afterEach((t) => b.wreckage(t));
 after(async () => {
   await cluster?.stop();
@@ -26,18 +28,28 @@ const node = () => act.node(cluster, 1);
 /** Opens a page behind a proxy. `edge` has the release that its responses state, and rewrites the server's frames. */
 async function behindProxy(options) {
   const person = await b.person(chrome, options);
-  const edge = { release: LATER, rewrite: (text) => text };
+  const sockets = [];
+  const edge = {
+    release: EARLIER,
+    rewrite: (text) => text,
+    upgrade: async () => {
+      edge.release = LATER;
+      for (const socket of sockets.splice(0)) await socket.close({ code: DRAINING });
+      await person.page.waitForSelector(b.at('update'));
+    },
+  };
   await person.page.addInitScript(() => (Math.random = () => 0));
   await person.page.route(
     ({ pathname }) => !pathname.startsWith('/assets/'),
     async (route) => {
-      if (route.request().isNavigationRequest()) return route.continue();
+      if (route.request().isNavigationRequest()) return route.fallback();
       const response = await route.fetch();
       return route.fulfill({ response, headers: { ...response.headers(), 'rushroom-release': edge.release } });
     },
   );
   const stated = (text) => text.replace(/"release":"[^"]+"/, `"release":"${edge.release}"`);
   await person.page.routeWebSocket(/\/ws(\?|$)/, (socket) => {
+    sockets.push(socket);
     socket.connectToServer().onMessage((text) => socket.send(edge.rewrite(stated(text))));
   });
   return { ...person, edge };
@@ -68,13 +80,13 @@ test('an outdated room reloads after its lot and its unsent message, three times
   const { seller, auction } = await liveAuction('Moon jar');
   const ann = await behindProxy({ width: 390, height: 844 });
   await act.enter(cluster, ann, node(), auction, 'Ann');
-  await ann.page.waitForSelector(`${b.at('update')}:has-text("An update is ready")`);
+  await ann.edge.upgrade();
   await b.shot(ann.page, 'update-room-en-390');
   await assertStays(ann, 'the lot is running');
   await b.awaitPrice(ann.page, await act.tap(ann));
 
   await ann.page.fill('#chat-text', 'Is there another?');
-  const headers = { ...(await act.asSeller(seller)), 'content-type': 'application/json' };
+  const headers = await act.asSeller(seller);
   const body = JSON.stringify({ reason: 'It broke' });
   await cluster.api(node(), `/api/v1/auctions/${auction.id}/cancel`, { method: 'POST', headers, body });
   await ann.page.waitForSelector(`${b.at('room')}[data-phase=closed]`);
@@ -95,6 +107,7 @@ test('a frame without its price hides every amount, and reloads the page during 
   const [ann, bob] = [await behindProxy({ lang: 'ko' }), await b.person(chrome)];
   await act.enter(cluster, ann, node(), auction, 'Ann');
   await act.enter(cluster, bob, node(), auction, 'Bob');
+  await ann.edge.upgrade();
   // The page reloads only once it has its HTML, so this keeps it on the screen.
   const html = Promise.withResolvers();
   await ann.page.route(ann.page.url(), (route) => html.promise.then(() => route.fallback()));
@@ -112,19 +125,23 @@ test('a frame without its price hides every amount, and reloads the page during 
   await close(seller, ann, bob);
 });
 
-test('a page without a socket keeps a form, and forgets the update after a rollback', TIMEOUT, async () => {
+test('an edited form holds the reload', TIMEOUT, async () => {
   const sora = await behindProxy();
   await sora.page.goto(`${cluster.base(node())}/studio?new=listing`);
   await b.signIn(sora.page, 'seller', 'Sora');
   await sora.page.fill('#f-title', 'Tea bowl');
-  await sora.page.waitForSelector(b.at('update'));
+  await sora.edge.upgrade();
   await assertStays(sora, 'the form is not saved');
+  await sora.page.fill('#f-title', '');
+  await sora.page.waitForEvent('load');
   await close(sora);
+});
 
+test('a page without a socket learns of the update, and forgets it after a rollback', TIMEOUT, async () => {
   const tom = await behindProxy();
   await tom.page.goto(`${cluster.base(node())}/`);
-  await tom.page.waitForSelector(b.at('update'));
-  tom.edge.release = '0.0.1';
+  await tom.edge.upgrade();
+  tom.edge.release = EARLIER;
   await tom.page.waitForSelector(b.at('update'), { state: 'detached' });
   await assertStays(tom, 'the edge is not newer');
   assert.equal(tom.loads(), 1);
@@ -135,7 +152,7 @@ test('a broadcasting seller is not interrupted', TIMEOUT, async () => {
   const seller = await behindProxy();
   await act.create(cluster, seller, { title: 'Brush stand', seconds: 600 });
   await act.onAir(seller);
-  await seller.page.waitForSelector(b.at('update'));
+  await seller.edge.upgrade();
   seller.page.on('dialog', (dialog) => seller.errors.push(dialog.type()));
   await assertStays(seller, 'the seller is on air');
   await b.shot(seller.page, 'update-studio-en-1280');

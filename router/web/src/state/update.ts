@@ -19,6 +19,10 @@ function isDue(): boolean {
   return plan !== undefined && plan.atMs <= performance.now();
 }
 
+function restartIdleTime(): void {
+  if (!plan?.isUrgent) plan = undefined;
+}
+
 function pollIn(delayMs: number): void {
   timer = isOutdated.peek() ? window.setTimeout(poll, delayMs) : 0;
 }
@@ -41,6 +45,7 @@ export function reloadWhenOutdated(): void {
   trackEdits();
   // Vite reports a chunk that failed to load. An upgrade is the usual cause.
   addEventListener('vite:preloadError', () => void prefetchPage());
+  for (const type of ['pointerdown', 'keydown']) addEventListener(type, restartIdleTime, true);
   effect(() => {
     if (isOutdated.value && timer === 0) pollIn(0);
   });

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { reason, t } from '../../i18n';
 import { type DeviceChoice, otherCamera, type TrackKind } from '../../net/capture';
+import { holdReload } from '../../net/release';
 import { Broadcaster, canShareScreen, type OnAir, type Source } from '../../net/whip';
 import { Camera, Card, Flip, Mic, Screen, Sliders } from '../icons';
 import { Sheet } from '../kit/dialog';
@@ -25,6 +26,11 @@ export const isPublishing = (state: OnAir): boolean =>
 export function useBroadcaster(id: string, moves: number): Broadcaster {
   const broadcaster = useMemo(() => new Broadcaster(id), [id]);
   useEffect(() => () => broadcaster.end(), [broadcaster]);
+  // A reload would also close a preview, or the browser's prompt for the camera.
+  useEffect(
+    () => holdReload(() => broadcaster.source !== undefined || broadcaster.onAir.peek() === 'preparing'),
+    [broadcaster],
+  );
   useEffect(() => {
     if (moves > 0) void broadcaster.move();
   }, [broadcaster, moves]);

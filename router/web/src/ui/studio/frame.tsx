@@ -5,7 +5,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { compact, locale, t } from '../../i18n';
-import { holdReload } from '../../net/release';
 import type { Room } from '../../state/room';
 import { useImmersive, useTitle } from '../../state/chrome';
 import { guardNavigation } from '../../state/navigation';
@@ -24,7 +23,6 @@ const WIDE = '(min-width: 1100px)';
 /** While it is mounted, asks before a link, Back or a reload takes the seller off the page. */
 function LeaveWarning(): VNode | null {
   const [leave, setLeave] = useState<{ proceed: () => void } | undefined>(undefined);
-  useEffect(() => holdReload(), []);
   useEffect(() => {
     const confirmUnload = (event: Event) => event.preventDefault();
     const removeGuard = guardNavigation((proceed) => setLeave({ proceed }));
