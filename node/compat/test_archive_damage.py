@@ -90,7 +90,7 @@ class ArchiveDamage(StoredDataCase):
     def assert_rebuilt(self, node):
         wait_for(f"the rebuild at node {node.id}", lambda: damage_count(node, "archive", "repaired") >= 1)
         self.assertGreaterEqual(damage_count(node, "archive", "found"), 1)
-        paths = re.compile(r"/search\?|/me/history|/chat/(history|deeds)")
+        paths = re.compile(r"/search\?|/me/history|/chat/(history|moderation-log)")
         recorded = [each for each in self.fixture.exchanges if paths.search(each.path)]
         self.assertTrue(recorded)
         self.assertEqual(check(recorded, node.http, self.fixture.manifest.tokens), [], node.log_tail())

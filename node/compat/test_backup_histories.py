@@ -8,7 +8,7 @@ import json
 from cluster import request, wait_for
 from stored import conversion
 from stored.client import Client
-from stored.exchange import Exchange, check
+from stored.exchange import check
 from stored.fixtures import Fixture, fixture_paths, unpack
 from stored.testing import StoredDataCase, for_each
 
@@ -50,8 +50,9 @@ class ReleasedHistories(StoredDataCase):
                 restore = self.restore_command(cluster, self.continuous)
                 self.fails("backup_ambiguous", *restore)
                 self.succeeds(*restore, "--history", restored)
-                for history, reads in histories.items():
-                    differences = check([Exchange(**read) for read in reads], cluster.nodes[0].http, self.tokens)
+                for history in histories:
+                    reads = self.fixture.manifest.history_reads(history)
+                    differences = check(reads, cluster.nodes[0].http, self.tokens)
                     self.assertEqual(not differences, history == restored, differences)
 
     @for_each(fixture_paths("histories"))

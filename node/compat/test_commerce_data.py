@@ -5,19 +5,10 @@ A failure here means that the build breaks existing installations. Fix the build
 
 from cluster import wait_for
 from stored import conversion, upgrade, webhooks
-from stored.balances import CREDIT, EXTERNAL_REFUND
-from stored.commerce import (
-    ADOPTED,
-    COMMISSION_BPS,
-    INTERRUPTED,
-    ON_HOLD,
-    PARTIAL_REFUND,
-    PREFIX,
-    TOTAL,
-    lot,
-)
+from stored.commerce import COMMISSION_BPS, INTERRUPTED, PARTIAL_REFUND, PREFIX, TOTAL, lot
 from stored.exchange import Exchange, check
 from stored.fixtures import Fixture, fixture_paths
+from stored.inherited import ADOPTED, CREDIT, EXTERNAL_REFUND, ON_HOLD
 from stored.marketplace import ADDRESS, RUNNER_UP_BID
 from stored.scenario import BUY_NOW
 from stored.site import LATER_S, MONTHS_LATER_S, SOON_S, Site, SiteCase

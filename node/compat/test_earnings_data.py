@@ -6,7 +6,7 @@ A failure here means that the build breaks existing installations. Fix the build
 import json
 
 from cluster import wait_for
-from stored import continuation
+from stored import continuation, upgrade
 from stored.commerce import INTERRUPTED, PREFIX, TOTAL, lot
 from stored.earnings import DEBT, LARGE_CREDIT, SELLERS
 from stored.exchange import check
@@ -15,7 +15,6 @@ from stored.marketplace import ADDRESS, SHIPPING_FEE
 from stored.site import LATER_S, MONTHS_LATER_S, SiteCase
 from stored.site_rules import JEJU_ADDRESS, JEJU_SURCHARGE
 from stored.testing import for_each
-from stored.upgrade import with_shorter_reserve
 
 PAID_OUT = {"state": "delivered", "payout": {"status": "paid"}}
 # The stand-in's rate for Korea.
@@ -73,8 +72,10 @@ class ReleasedEarnings(SiteCase):
         formats = {json.loads(each.read_bytes())["format"] for each in backup.glob("continuous/**/manifest.json")}
         self.assertIn("rushroom-backup/6", formats)
         with self.restored(fixture, "earnings-backup") as (site, receiver):
-            stored = [each for each in fixture.exchanges if each.source in ("shard", "files")]
-            unchanged = [with_shorter_reserve(each, days=38) for each in stored if not changes_in_restore(site, each)]
+            stored = [each for each in upgrade.expected(fixture) if each.source in ("shard", "files")]
+            unchanged = [
+                upgrade.with_shorter_reserve(each, days=38) for each in stored if not changes_in_restore(site, each)
+            ]
             self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)

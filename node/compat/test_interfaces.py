@@ -4,7 +4,20 @@ import json
 import unittest
 
 from cluster import binary
-from interfaces import asyncapi, cli, config, deploy, gateway, grpc, intended, metrics, openapi, routes, snapshot, sources
+from interfaces import (
+    asyncapi,
+    cli,
+    config,
+    deploy,
+    gateway,
+    grpc,
+    intended,
+    metrics,
+    openapi,
+    routes,
+    snapshot,
+    sources,
+)
 from interfaces.program import output
 from interfaces.record import running_node
 from interfaces.snapshot import REPOSITORY

@@ -152,5 +152,8 @@ class Recording(unittest.TestCase):
         }
         self.assertEqual(
             without_deprecated(document),
-            {"paths": {"/path": {"put": {}}}, "schemas": {name: {"oneOf": [request]} for name in ("Response", "Request")}},
+            {
+                "paths": {"/path": {"put": {}}},
+                "schemas": {name: {"oneOf": [request]} for name in ("Response", "Request")},
+            },
         )

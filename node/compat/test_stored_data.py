@@ -69,7 +69,7 @@ class ReleasedDataCase(StoredDataCase):
                     "admin", "--node", node.grpc, "restore", "--from", backup.as_uri(), *shards, "--force", "test"
                 )
             in_backup = [each for each in upgrade.expected(fixture) if each.source == "shard"]
-            in_backup += [each for each in fixture.exchanges if each.path.startswith("/goods/")]
+            in_backup += [each for each in fixture.exchanges if each.path.startswith("/item-media/")]
             self.assertEqual(check(in_backup, node.http, fixture.manifest.tokens), [], node.log_tail())
             self.assert_continues(fixture, cluster, receiver)
 
@@ -103,8 +103,8 @@ class ReleasedDataCase(StoredDataCase):
             operator = Client(url, tokens["operator"])
             self.assertEqual(operator.post(f"auctions/{prefix}-paused/resume")["phase"], "live")
             self.assertEqual(seller.post(f"auctions/{prefix}-draft/start")["phase"], "live")
-            self.assertEqual(seller.post(f"auctions/{prefix}-order-held/order", step="settle")["stage"], "settled")
-            self.assertEqual(rival.post(f"auctions/{prefix}-order-offered/order", step="pay")["stage"], "held")
+            for lot, buyer in ((f"{prefix}-order-held", winner), (f"{prefix}-order-offered", rival)):
+                continuation.deliver(lot, buyer, seller, continuation.Marketplace(fixture, url).shipping_fee(lot))
 
             for auction in (live, f"{prefix}-paused", f"{prefix}-draft"):
                 export = self.scratch() / "export.jsonl"
@@ -127,7 +127,7 @@ class ReleasedDataCase(StoredDataCase):
         account = next(e.value for e in fixture.exchanges if (e.path, e.user) == ("/api/v1/me", user))
         left_ms = account["sessions"][0]["ends_ms"] - cluster.now_s() * 1000
         url, key = cluster.nodes[-1].http, fixture.manifest.refresh_keys[user]
-        response = request(f"{url}/api/v1/auth/refresh", "POST", {"key": key})
+        response = request(f"{url}/api/v1/auth/refresh", "POST", {"refresh_token": key})
         outcome = response.json()["user"]["id"] if response.status == 200 else response.json()["code"]
         allowed = [account["id"]] * (left_ms > 0) + ["session_ended"] * (left_ms < EXPIRY_MARGIN_MS)
         self.assertIn(outcome, allowed)
@@ -191,7 +191,7 @@ class Upgrade(StoredDataCase):
             lots = [(lot["auction"], lot["status"], lot.get("price")) for lot in buyer.get(show)["lots"]]
             self.assertEqual(lots, [("new", "closed", BUY_NOW), ("log-draft", "live", None)])
             order = buyer.get("orders/new")
-            self.assertEqual((order["status"], order["address"]), ("paid", ADDRESS))
+            self.assertEqual((order["state"], order["address"]), ("paid", ADDRESS))
             untouched = [exchange for exchange in upgrade.expected(fixture) if "-sold" in exchange.path]
             self.assertEqual(check(served_by(1, untouched), seller.url, tokens), [])
 

@@ -45,7 +45,6 @@ EXAMPLES = {
     "telemetry.format": ["json"],
     "turn.urls": ["stun:127.0.0.1:9"],
 }
-DEPRECATED = {"limits.scheduler_lag_ms", "telemetry.deprecated_metrics"}
 # Any other unit is a noun for what is counted, and may be reworded.
 UNITS = {"us", "ms", "s", "min", "h", "days", "bytes", "KiB", "MiB", "GiB", "bytes/s", "bits/s", "ppm", "%"}
 UNIT_SPELLINGS = {"milliseconds": "ms", "seconds": "s", "minutes": "min", "hours": "h"}
@@ -71,7 +70,7 @@ def documented(rushroom: Path) -> Json:
 
 
 def describe(rushroom: Path) -> Json:
-    keys = {name: key for name, key in documented(rushroom).items() if name not in DEPRECATED}
+    keys = documented(rushroom)
     for name, key in keys.items():
         default = key["default"]
         if isinstance(default, bool):

@@ -21,9 +21,7 @@ def without_deprecated(value: Any) -> Any:
 
 
 def _is_deprecated(value: Any) -> bool:
-    if not isinstance(value, dict):
-        return False
-    return value.get("deprecated") is True or str(value.get("description")).startswith("Deprecated:")
+    return isinstance(value, dict) and value.get("deprecated") is True
 
 
 def _is_old_variant(value: Any) -> bool:

@@ -19,7 +19,7 @@ from .snapshot import Json
 NAME = r'(?:"rushroom_\w+"|[\w:]+)'
 EMISSION = re.compile(rf"\b(counter|gauge|histogram)!\(\s*({NAME})([^;]*?)(?=;|\b(?:counter|gauge|histogram)!|\Z)")
 # A row of `metric_table::declare!`: the constant and the name.
-TABLE_ROW = re.compile(r'(\w+): (?:Counter|Gauge|Histogram) =\s*(?:"\w+"\s+as )?"(rushroom_\w+)"')
+TABLE_ROW = re.compile(r'(\w+): (?:Counter|Gauge|Histogram) =\s*"(rushroom_\w+)"')
 
 
 def declared(root: Path) -> Json:

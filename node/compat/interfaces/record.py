@@ -28,7 +28,7 @@ SETTLE_S = 5
 @contextlib.contextmanager
 def running_node() -> Iterator[str]:
     """Starts one node, runs the metrics workload on it, and yields its base URL."""
-    settings = {"auth.guest_sellers": "true", "telemetry.deprecated_metrics": "false"}
+    settings = {"auth.guest_sellers": "true"}
     with tempfile.TemporaryDirectory() as directory, Cluster(Path(directory), 1, settings) as cluster:
         metrics.run_workload(cluster.nodes[0].http)
         yield cluster.nodes[0].http

@@ -50,4 +50,6 @@ def describe(root: Path, openapi_document: Json) -> Json:
 
 
 def breaks(released: Json, current: Json) -> list[str]:
-    return [f"{kind} {name}: removed" for kind, names in released.items() for name in names if name not in current[kind]]
+    return [
+        f"{kind} {name}: removed" for kind, names in released.items() for name in names if name not in current[kind]
+    ]

@@ -1,4 +1,4 @@
-"""Posts a chat message, which only the WebSocket accepts. Only the recorder uses this."""
+"""Posts a chat message, which only the WebSocket accepts."""
 
 import base64
 import json

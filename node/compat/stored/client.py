@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from typing import Any
 
-from cluster import Response, paced_request
+from cluster import Response, paced_request, wait_for
 
 
 @dataclass(frozen=True)
@@ -36,3 +36,18 @@ class Client:
 
     def bid(self, auction: str, key: str, body: dict[str, Any]) -> Any:
         return self.send("POST", f"/api/v1/auctions/{auction}/bids", body, {"Idempotency-Key": key}).json()
+
+    def upload(self, auction: str, content: bytes) -> Any:
+        """Adds an image or a video to an auction, and returns it once it has been converted."""
+        path, tus = f"auctions/{auction}/media", {"Tus-Resumable": "1.0.0"}
+        earlier = {item["id"] for item in self.get(path)["items"]}
+        created = self.send("POST", f"/api/v1/{path}", headers=tus | {"Upload-Length": str(len(content))})
+        upload = created.headers["Location"].rsplit("/", 1)[1]
+        headers = tus | {"Upload-Offset": "0", "Content-Type": "application/offset+octet-stream"}
+        self.send("PATCH", f"/api/v1/uploads/{upload}", content, headers)
+
+        def converted() -> list[Any]:
+            return [item for item in self.get(path)["items"] if item["work"] == "ready" and item["id"] not in earlier]
+
+        (item,) = wait_for("the conversion of the upload", converted)
+        return item

@@ -1,4 +1,4 @@
-"""The scenario of the `commerce` fixture: card orders in every state, and a use of each feature that stores a record.
+"""What the scenarios with a payment provider share: a site, a show, and card orders in every state.
 
 As in `scenario.py`, the tests use these names and amounts, so add to them without changing them.
 """
@@ -12,7 +12,7 @@ from cluster import wait_for
 from stored import stripe
 from stored.client import Client
 from stored.exchange import compare
-from stored.marketplace import ADDITIONAL_FEE, ADDRESS, FULL_ADDRESS, RUNNER_UP_BID, SHIPPING_FEE, Host
+from stored.marketplace import FULL_ADDRESS, RUNNER_UP_BID, SHIPPING_FEE, Host
 from stored.scenario import BUY_NOW, TERMS, Scenario, png
 
 PREFIX = "card"
@@ -36,7 +36,6 @@ ORDERS: dict[str, Plan] = {
     "shipped": ("winner", ["ship"], {"state": "shipped"}),
     "paid-out": ("winner", [*DELIVERED, "rate"], {"state": "delivered", "payout": {"status": "paid"}}),
     "payout-scheduled": ("winner", ["ship", "deliver"], {"state": "delivered", "payout": {"status": "scheduled"}}),
-    "needs-account": ("winner", DELIVERED, {"state": "delivered", "payout": {"status": "needs_account"}}),
     "partly-refunded": ("winner", ["refund-part"], {"state": "paid", "refunded": PARTIAL_REFUND}),
     "refunded": ("winner", ["refund"], {"state": "refunded"}),
     "disputed": ("winner", ["ship", "problem"], {"state": "disputed", "payout": {"status": "held"}}),
@@ -50,8 +49,6 @@ INTERRUPTED: dict[str, Plan] = {
     "paying-out": ("winner", DELIVERED, {"state": "delivered", "payout": {"status": "processing"}}),
     "refunding": ("winner", ["refund"], {"state": "refund_due"}),
 }
-# A restore discards their first sale. The second one has the same price, or another.
-ADOPTED, ON_HOLD = "rewound-adopted", "rewound-on-hold"
 
 
 def lot(name: str) -> str:
@@ -70,12 +67,12 @@ def await_order(client: Client, name: str, expected: dict[str, Any]) -> Any:
 
 
 class CommerceScenario(Scenario):
-    """The recorder calls the public methods in their order here, with upgrades, backups and restores in between."""
+    """A recorder calls the public methods, with restarts, backups and restores in between."""
 
     order_plans = ORDERS
     interrupted_plans = INTERRUPTED
     # Each has the lots whose names start with theirs.
-    other_sellers: tuple[str, ...] = ("overdrawn",)
+    other_sellers: tuple[str, ...] = ()
 
     def __init__(self, host: Host, operator: Client) -> None:
         super().__init__(PREFIX, host.sign_in, operator)
@@ -90,8 +87,6 @@ class CommerceScenario(Scenario):
             self.ids[role], self.clients[role] = self.host.sign_in(f"{PREFIX}-{role}")
 
     def seller_of(self, name: str) -> str:
-        if name == "needs-account":
-            return "new-seller"
         owner = name.partition("-")[0]
         return owner if owner in self.other_sellers else "seller"
 
@@ -111,21 +106,6 @@ class CommerceScenario(Scenario):
     def change_balance(self, role: str, action: str, **fields: object) -> None:
         path = f"/api/v1/admin/users/{self.ids[role]}/balance/actions"
         self.operator.send("POST", path, {"action": action, "reason": "확인함", **fields}, {"Idempotency-Key": action})
-
-    def use_version_5(self) -> None:
-        """Writes the kinds that only clusters below version 6 write."""
-        rate = {"currency": "KRW", "fee": SHIPPING_FEE, "additional_fee": ADDITIONAL_FEE}
-        for role in ("seller", "new-seller"):
-            self.clients[role].put("me/seller-settings", shipping=[rate], payment_instructions="")
-        self.clients["rival"].put(f"me/following/{self.ids['new-seller']}")
-        seller = self.clients["new-seller"]
-        show = seller.post("shows", title="Before the upgrade")["id"]
-        seller.post(f"shows/{show}/lots", auction=self.draft("migrated", "new-seller"))
-        seller.post(f"shows/{show}/next")
-        self.buy("migrated", "rival")
-        self.clients["rival"].put(f"orders/{lot('migrated')}/checkout", address=ADDRESS)
-        wait_for("a notification", lambda: self.clients["rival"].get("me/notifications")["items"])
-        self.read_order("migrated", "rival", "new-seller")
 
     def set_up_site(self) -> None:
         site = self.operator.get("admin/site")
@@ -163,34 +143,6 @@ class CommerceScenario(Scenario):
             self.save_card(role, card)
             self.read("shard", "me/wallet", role)
 
-    def erase_account(self) -> None:
-        self.clients["returner"].send("DELETE", "/api/v1/me")
-
-    def use_version_6(self) -> None:
-        """From version 7, no saved card is charged for a seller without a payout account."""
-        self.sell("needs-account", "winner", DELIVERED)
-
-    def list_before_restore(self) -> None:
-        self.seller.post(f"auctions/{self.draft(ADOPTED)}/start")
-        self.draft(ON_HOLD)
-
-    def trade_before_restore(self) -> None:
-        """The restore discards all of this, and finds the charges at Stripe."""
-        self.seller.post(f"auctions/{lot(ON_HOLD)}/start")
-        for name in (ADOPTED, ON_HOLD):
-            self.buy(name, "winner")
-            await_order(self.seller, name, {"state": "paid"})
-
-    def trade_after_restore(self) -> None:
-        self.buy(ADOPTED, "winner")
-        await_order(self.seller, ADOPTED, {"state": "paid"})
-        self.seller.put(f"auctions/{lot(ON_HOLD)}", version=1, title="Cheaper", buy_now=RUNNER_UP_BID, **TERMS)
-        self.seller.post(f"auctions/{lot(ON_HOLD)}/start")
-        self.clients["winner"].bid(lot(ON_HOLD), "cheaper", {"amount": RUNNER_UP_BID})
-        self.wait_until_closed(lot(ON_HOLD), "sold")
-        for name in (ADOPTED, ON_HOLD):
-            self.read_order(name, "winner", "seller")
-
     def run_show(self) -> None:
         """Leaves a live show with a sold lot, and a waiting one that has a photo, a pre-bid and reminders."""
         self.clients["winner"].put(f"me/following/{self.ids['seller']}")
@@ -217,8 +169,7 @@ class CommerceScenario(Scenario):
     def sell_orders(self) -> None:
         """Takes each order to its state, and each interrupted one to just before its last step."""
         for name, (buyer, steps, expected) in self.order_plans.items():
-            if name != "needs-account":
-                self.sell(name, buyer, steps)
+            self.sell(name, buyer, steps)
             await_order(self.clients[self.seller_of(name)], name, expected)
         for name, (buyer, steps, _) in self.interrupted_plans.items():
             if steps:

@@ -10,7 +10,8 @@ from stored.client import Client
 from stored.exchange import compare
 from stored.fixtures import Fixture
 from stored.marketplace import ADDITIONAL_FEE, ADDRESS, RUNNER_UP_BID, SHIPPING_FEE
-from stored.scenario import BUY_NOW, INCREMENT, PREFIXES
+from stored.renamed import ENDED_STATES
+from stored.scenario import BUY_NOW, INCREMENT, ORDERS, PREFIXES
 from stored.webhooks import Receiver
 
 # What no later step may change in an order that was checked out.
@@ -22,6 +23,28 @@ def expect(what: str, actual: Any, **fields: object) -> None:
         raise AssertionError("\n".join([what, *differences]))
 
 
+def deliver(auction: str, buyer: Client, seller: Client, shipping_fee: int) -> None:
+    """Takes an open order from any state to its delivery. `shipping_fee` is what a checkout must add."""
+    path, actions = f"orders/{auction}", f"orders/{auction}/actions"
+    order = buyer.get(path)
+    if order["state"] == "awaiting_checkout":
+        buyer.put(f"{path}/checkout", address=ADDRESS)
+        order = buyer.get(path)
+        expect(auction, order, state="awaiting_payment", shipping_fee=shipping_fee)
+    if order["state"] == "awaiting_payment" and order["payment_mode"] == "direct":
+        # A report replaces the note of a rejected one.
+        order = buyer.post(actions, action="report_payment", note=order.get("payment_note", ""))
+    if order["state"] == "awaiting_payment":
+        order = buyer.post(actions, action="pay")
+    if order["state"] == "payment_reported":
+        order = seller.post(actions, action="confirm_payment")
+    if order["state"] == "paid":
+        order = seller.post(actions, action="ship", carrier="Post")
+    if order["state"] == "shipped":
+        buyer.post(actions, action="confirm_delivery")
+    expect(auction, buyer.get(path), state="delivered")
+
+
 class Marketplace:
     def __init__(self, fixture: Fixture, url: str) -> None:
         self.fixture = fixture
@@ -31,6 +54,7 @@ class Marketplace:
         return Client(self.url, self.fixture.manifest.tokens[user])
 
     def run(self, receiver: Receiver) -> None:
+        # A fixture can have two views of an order. Only the fuller one has a `role`.
         orders = [
             (str(exchange.user), exchange.value)
             for exchange in self.fixture.exchanges
@@ -67,52 +91,27 @@ class Marketplace:
         kept = {name: recorded[name] for name in ("number", "offer", "amount")}
         if "address" in recorded:
             kept = {name: recorded[name] for name in SETTLED_FIELDS if name in recorded}
+        state = buyer.get(f"orders/{auction}")["state"]
         # From cluster version 6, an overdue order is canceled already.
-        is_overdue = auction.endswith("-overdue") and recorded["status"] != "canceled"
-        if is_overdue:
-            expect(auction, seller.post(f"orders/{auction}/actions", action="cancel"), status="canceled")
-        if is_overdue or recorded["status"] == "canceled":
-            seller.post(f"auctions/{auction}/order", step="offer")
+        if auction.endswith("-overdue") and state != "canceled":
+            state = "canceled"
+            expect(auction, seller.post(f"orders/{auction}/actions", action="cancel"), state=state)
+        if state in ENDED_STATES:
+            seller.post(f"orders/{auction}/offers", offer=2)
             buyer = self.client(f"{prefix}-rival")
             kept = {"offer": 2, "amount": RUNNER_UP_BID}
-            expect(auction, buyer.get(f"orders/{auction}"), status="awaiting_checkout")
-        if auction.startswith(f"{prefix}-order-"):
-            self.advance_by_steps(auction, buyer, seller)
-        else:
-            # From cluster version 6, a lot keeps the fee that it opened with. This one predates its seller's rates.
-            is_free = self.fixture.manifest.cluster_version and auction == f"{prefix}-sold"
-            self.advance_by_actions(auction, buyer, seller, 0 if is_free else SHIPPING_FEE)
-        expect(auction, buyer.get(f"orders/{auction}"), status="delivered", amount_due=0, **kept)
-        expect(auction, seller.get(f"auctions/{auction}/order"), stage="settled", amount=kept["amount"])
+            expect(auction, buyer.get(f"orders/{auction}"), state="awaiting_checkout")
+        deliver(auction, buyer, seller, self.shipping_fee(auction))
+        expect(auction, buyer.get(f"orders/{auction}"), state="delivered", amount_due=0, **kept)
+        expect(auction, seller.get(f"orders/{auction}"), state="delivered", amount=kept["amount"])
 
-    @staticmethod
-    def advance_by_steps(auction: str, buyer: Client, seller: Client) -> None:
-        path = f"auctions/{auction}/order"
-        stage = seller.get(path)["stage"]
-        if stage == "open":
-            stage = buyer.post(path, step="pay")["stage"]
-        if stage == "held":
-            seller.post(path, step="settle")
-
-    @staticmethod
-    def advance_by_actions(auction: str, buyer: Client, seller: Client, shipping_fee: int) -> None:
-        path, actions = f"orders/{auction}", f"orders/{auction}/actions"
-        order = buyer.get(path)
-        if order["status"] == "awaiting_checkout":
-            buyer.put(f"{path}/checkout", address=ADDRESS)
-            order = buyer.get(path)
-            expect(auction, order, status="awaiting_payment", shipping_fee=shipping_fee)
-        if order["status"] == "awaiting_payment" and order["payment_mode"] == "direct":
-            # A report replaces the note of a rejected one.
-            order = buyer.post(actions, action="report_payment", note=order.get("payment_note", ""))
-        if order["status"] == "awaiting_payment":
-            order = buyer.post(actions, action="pay")
-        if order["status"] == "payment_reported":
-            order = seller.post(actions, action="confirm_payment")
-        if order["status"] == "paid":
-            order = seller.post(actions, action="ship", carrier="Post")
-        if order["status"] == "shipped":
-            buyer.post(actions, action="confirm_delivery")
+    def shipping_fee(self, auction: str) -> int:
+        """From cluster version 6, a lot keeps the fee that it opened with. These predate their seller's rates."""
+        if not self.fixture.manifest.shows:
+            return 0
+        name = auction.partition("-")[2]
+        is_free = self.fixture.manifest.has_version(6) and (name == "sold" or name in ORDERS)
+        return 0 if is_free else SHIPPING_FEE
 
     def shows(self, prefix: str) -> None:
         seller, winner = self.client(f"{prefix}-seller"), self.client(f"{prefix}-winner")

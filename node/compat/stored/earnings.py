@@ -5,7 +5,7 @@ As in `scenario.py`, the tests use these names and amounts, so add to them witho
 
 from cluster import wait_for
 
-from stored.commerce import DELIVERED, ORDERS, CommerceScenario, await_order, lot
+from stored.commerce import DELIVERED, CommerceScenario, await_order, lot
 from stored.marketplace import ADDITIONAL_FEE, ADDRESS, SHIPPING_FEE
 from stored.scenario import TERMS
 
@@ -16,13 +16,10 @@ DEBT = 20_000
 LARGE_CREDIT = 900_000
 # A rating counts only for an order above a minimum.
 RATED_PRICE = 50_000
-# No saved card is charged for a seller without a payout account.
-ORDERS_WITH_ACCOUNT = {name: plan for name, plan in ORDERS.items() if name != "needs-account"}
 
 
 class EarningsScenario(CommerceScenario):
     other_sellers = SELLERS
-    order_plans = ORDERS_WITH_ACCOUNT
 
     def set_up_sellers(self) -> None:
         rate = {"currency": "KRW", "fee": SHIPPING_FEE, "additional_fee": ADDITIONAL_FEE}

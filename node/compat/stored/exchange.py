@@ -10,7 +10,7 @@ import hashlib
 import io
 import json
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -29,7 +29,7 @@ VOLATILE = {"now"}
 # describe its last event. The recorded events are still compared, hashes included.
 LAST_EVENT = {"seq", "h", "ct"}
 # Lists whose entries expire by the wall clock, and the field that says when: sessions, and users muted in a chat.
-EXPIRING = {"sessions": "ends_ms", "quiet": "until_ms"}
+EXPIRING = {"sessions": "ends_ms", "muted": "until_ms"}
 AUDIT_PATH = "/api/v1/admin/audit"
 # The audit entries that a node writes when it upgrades an older release's data.
 UPGRADE_ENTRIES = ("cluster version 8", "the migration has finished")
@@ -37,6 +37,18 @@ UPGRADE_ENTRIES = ("cluster version 8", "the migration has finished")
 COUNTED_STEPS = {"approve_credit", "add_account", "fix_refusal", "release_returned", "pay_by_hand", "finish_refund"}
 # An entry that expires while the test runs may be present or absent.
 EXPIRY_MARGIN_MS = 3_600_000
+
+
+@dataclass(frozen=True)
+class Condition:
+    """Stands for a recorded value that several current ones correspond to."""
+
+    description: str
+    holds_for: Callable[[Any], bool]
+
+
+class ReviewCount(int):
+    """A recorded count of exposures that has only the limits which need a review, and no other waiting money."""
 
 
 @dataclass(frozen=True)
@@ -51,6 +63,8 @@ class Exchange:
     body: dict[str, Any] | None = None
     status: int = 200
     value: Any = None
+    # The node that stores the value on its own disk, if no other can return it.
+    node: int | None = None
 
     def send(self, url: str, tokens: dict[str, str]) -> Exchange:
         """Returns this exchange with the response of the node at `url`."""
@@ -68,7 +82,7 @@ class Exchange:
 
     def differences(self, url: str, tokens: dict[str, str]) -> list[str]:
         expected = self.value
-        if self.path == "/api/v1/admin/queues" and "exposures" in expected:
+        if self.path == "/api/v1/admin/queues" and isinstance(expected.get("exposures"), ReviewCount):
             expected = expected | {"exposures": expected["exposures"] + self._count_other_waits(url, tokens)}
         actual = self.send(url, tokens)
         label = f"{url}{self.path} as {self.user or 'anonymous'}"
@@ -79,7 +93,7 @@ class Exchange:
         return [f"{label}: {difference}" for difference in compare(expected, actual.value)]
 
     def _count_other_waits(self, url: str, tokens: dict[str, str]) -> int:
-        """Releases up to 0.5.0 counted only the limits that need a review. Reading the list updates the count."""
+        """Reading the list updates the count."""
         listed = Exchange(self.source, "/api/v1/admin/exposures", self.user).send(url, tokens).value["items"]
         others = [each for each in listed if not each["needs_review"]]
         return sum(any(wait["step"] in COUNTED_STEPS for wait in each.get("waits", [])) for each in others)
@@ -115,7 +129,10 @@ def _is_upgrade_entry(entry: dict[str, Any]) -> bool:
 
 def compare(recorded: Any, actual: Any, where: str = "$") -> Iterator[str]:
     """Yields one message for each difference."""
-    if isinstance(recorded, dict) and isinstance(actual, dict):
+    if isinstance(recorded, Condition):
+        if not recorded.holds_for(actual):
+            yield f"{where} was {recorded.description}, is {actual!r}"
+    elif isinstance(recorded, dict) and isinstance(actual, dict):
         is_running = recorded.get("phase") in ("live", "paused") and "title" in recorded
         ignored = VOLATILE | LAST_EVENT if is_running else VOLATILE
         for name in sorted(recorded.keys() - ignored):
@@ -145,8 +162,7 @@ def _comparable(name: str, recorded: Any, actual: Any) -> tuple[Any, Any]:
 
 
 def served_by(node_id: int, exchanges: list[Exchange]) -> list[Exchange]:
-    """Images are stored on the node that took the upload. The others return that node's address for them."""
-    return [exchange for exchange in exchanges if node_id == 1 or "/goods" not in exchange.path]
+    return [exchange for exchange in exchanges if exchange.node in (None, node_id)]
 
 
 def _may_catch_up(exchange: Exchange, differences: list[str]) -> bool:

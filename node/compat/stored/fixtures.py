@@ -25,6 +25,11 @@ portone.tar.xz, portone.jsonl.xz      a node with PortOne, and a bank file that 
 portone-backup.tar.xz                 its encrypted manual backup from just before that file's export
 bank-files/                           that file in each layout, and the bank's result
 export-removal.jsonl                  the export of an auction whose leader's bids were removed
+
+Since 0.6.0, whose backups store each object twice:
+
+media.tar.xz, media.jsonl.xz          three nodes, each with its own item media, recording, chat logs and lists
+media-backups.tar.xz                  their encrypted continuous backup and a manual one, both with the recordings
 """
 
 import dataclasses
@@ -38,6 +43,7 @@ from typing import Any, Self
 
 from cluster import Cluster
 
+from stored import renamed
 from stored.exchange import Exchange
 
 RELEASED = Path(__file__).resolve().parents[1] / "released"
@@ -45,6 +51,10 @@ REPOSITORY = RELEASED.parents[2]
 # A fixture is reopened this long after its recording, whatever today's date is. Every webhook retry is due by then, and
 # no show, notification, payment deadline or address has expired since.
 DOWNTIME_S = 3_600
+
+
+def _version(release: str) -> list[int]:
+    return [int(part) for part in release.split(".")]
 
 
 def releases() -> list[Path]:
@@ -100,6 +110,9 @@ class Manifest:
     def provider_calls(self) -> list[dict[str, Any]]:
         return self.portone_calls if self.settings["payments.provider"] == "portone" else self.stripe_calls
 
+    def history_reads(self, history: str) -> list[Exchange]:
+        return [renamed.translate_exchange(Exchange(**fields)) for fields in self.histories[history]]
+
     def has_version(self, cluster_version: int) -> bool:
         return self.cluster_version is not None and self.cluster_version >= cluster_version
 
@@ -118,7 +131,10 @@ class Fixture:
         plain, compressed = path.with_suffix(".jsonl"), path.with_suffix(".jsonl.xz")
         text = plain.read_bytes() if plain.exists() else lzma.decompress(compressed.read_bytes())
         head, *rest = map(json.loads, text.splitlines())
-        return cls(path, Manifest(**head), [Exchange(**line) for line in rest])
+        manifest = Manifest(**head)
+        undelivered = {key: renamed.translate_webhook(event) for key, event in manifest.undelivered.items()}
+        exchanges = [renamed.translate_exchange(Exchange(**line)) for line in rest]
+        return cls(path, dataclasses.replace(manifest, undelivered=undelivered), exchanges)
 
     def save(self, cluster_directory: Path) -> None:
         lines = [dataclasses.asdict(self.manifest), *map(dataclasses.asdict, self.exchanges)]
@@ -136,6 +152,9 @@ class Fixture:
         cluster = restartable(directory, size, self.manifest.settings)
         cluster.clock_offset_s = self.clock_offset_s()
         return cluster
+
+    def predates(self, release: str) -> bool:
+        return _version(self.path.parents[1].name) < _version(release)
 
     def clock_offset_s(self) -> int:
         stopped_at_s = self.manifest.stopped_at_s

@@ -27,7 +27,7 @@ FULL_ADDRESS = {
     "note": "문 앞에 놓아 주세요",
 }
 # A stricter validation of new addresses must not hide a stored one, nor block its order.
-LAX_ADDRESS = FULL_ADDRESS | {"phone": "0000000", "region": "Nowhere"}
+LAX_ADDRESS = FULL_ADDRESS | {"phone": "0000000"}
 SHIPPING_FEE = 300
 ADDITIONAL_FEE = 50
 RUNNER_UP_BID = 2_000
@@ -57,9 +57,6 @@ DIRECT_CHECKOUTS: dict[str, tuple[str, list[Step]]] = {
     "rejected": ("awaiting_payment", [*REPORTED, ("seller", "reject_payment")]),
     "both-apis": ("payment_reported", [*CHECKED_OUT, ("winner", "pay-step")]),
 }
-PROVIDER_CHECKOUTS: dict[str, tuple[str, list[Step]]] = {
-    "both-apis": ("paid", [*CHECKED_OUT, ("winner", "pay-step")]),
-}
 
 
 class Host(Protocol):
@@ -80,7 +77,6 @@ class MarketplaceScenario(Scenario):
     def __init__(self, prefix: str, host: Host, operator: Client) -> None:
         super().__init__(prefix, host.sign_in, operator)
         self.host = host
-        self.is_direct = host.manifest.settings["payments.provider"] == "direct"
         for role in ("guest", "merged-guest"):
             self.ids[role], self.clients[role] = host.guest(f"{prefix}-{role}")
         for role in ("auditor", "moderator"):
@@ -164,11 +160,9 @@ class MarketplaceScenario(Scenario):
             case "checkout" | "checkout-lax":
                 address = FULL_ADDRESS if name == "checkout" else LAX_ADDRESS
                 client.put(f"orders/{auction}/checkout", address=address, lots=lots)
-            case "payment" if self.is_direct:
+            case "payment":
                 self.step(auction, role, "report_payment")
                 self.step(auction, "seller", "confirm_payment")
-            case "payment":
-                client.post(actions, action="pay", method="card")
             case "report_payment":
                 client.post(actions, action=name, note="Sent as 홍길동")
             case "ship":
@@ -200,7 +194,7 @@ class MarketplaceScenario(Scenario):
             self.read("shard", f"orders/{auction}/quote", buyer)
 
     def checkouts(self) -> None:
-        for name, (status, steps) in (CHECKOUTS | (DIRECT_CHECKOUTS if self.is_direct else PROVIDER_CHECKOUTS)).items():
+        for name, (status, steps) in (CHECKOUTS | DIRECT_CHECKOUTS).items():
             auction = self.sell(f"checkout-{name}")
             for role, step in steps:
                 self.step(auction, role, step)

@@ -3,7 +3,7 @@
 .ci/services/oidc install
 RUSHROOM_BIN=PATH PYTHONPATH=node/compat .ci/netns python3 -m stored.record VERSION CHECKOUT
 
-It needs age, curl, ffmpeg, libfaketime and Node.js. The release's `fake-stripe` and `fake-portone` must be in the same
+It needs age, curl, libfaketime, Node.js, `ss` and the media sandbox. The release's `fake-stripe` and `fake-portone` must be in the same
 directory as `rushroom`, or be named by FAKE_STRIPE_BIN and FAKE_PORTONE_BIN.
 """
 
@@ -13,8 +13,6 @@ import dataclasses
 import itertools
 import json
 import shutil
-import signal
-import subprocess
 import tempfile
 import time
 from pathlib import Path
@@ -24,7 +22,6 @@ from cluster import (
     SHARDS,
     Node,
     binary,
-    environment,
     request,
     require_release,
     run,
@@ -41,6 +38,7 @@ from stored.record_commerce import CommerceRecorder
 from stored.record_earnings import EarningsRecorder
 from stored.record_histories import HistoriesRecorder
 from stored.record_kinds import Declared
+from stored.record_media import MediaRecorder
 from stored.record_portone import PortOneRecorder
 from stored.recorder import QUIET_PERIOD_S, Recorder, output
 from stored.scenario import PREFIXES, TERMS
@@ -51,7 +49,6 @@ SETTINGS = {
     "cluster.secret": SECRET,
     "payments.provider": "direct",
     "admin.http": "true",
-    "media.record": "true",
     "auth.session_days": "3650",
     "webhooks.endpoints": webhooks.ENDPOINT,
     "log.segment_bytes": str(256 << 10),
@@ -72,6 +69,8 @@ COLD_TREE_AUCTIONS = 70
 EXPORTS = {"export.jsonl": "sold", "export-pre-bids.jsonl": "pre-bids-opened", "export-removal.jsonl": "moderated"}
 # Only a sign-in at Google, Kakao or Naver stores these, and no setting points those providers at a stand-in.
 NOT_RECORDED = Declared({"provider_grant"}, {"identity.unlink"})
+# Releases since 0.6.0 only consume these. The fixtures of 0.5.0 have them.
+NO_LONGER_STORED = Declared({"webhook_outbox"}, {"balance.post_staff_credit"})
 
 
 def log_ranges(node: Node) -> dict[int, range]:
@@ -100,7 +99,7 @@ class MarketplaceRecorder(Recorder):
     def __init__(self, directory: Path, provider: dict[str, str]) -> None:
         super().__init__(directory, Manifest(3, dict(SETTINGS), ids={}, tokens={}, refresh_keys={}), provider)
 
-    def record(self, out: Path, recording: Path) -> None:
+    def record(self, out: Path) -> None:
         with webhooks.Receiver(is_accepted) as receiver, contextlib.ExitStack() as stack:
             stack.callback(lambda: self.cluster.kill())
             self.restart(COMPACT_EAGERLY)
@@ -130,7 +129,6 @@ class MarketplaceRecorder(Recorder):
             time.sleep(QUIET_PERIOD_S)
             self.restart(COMPACT_NEVER, TIME_SKIP_S)
             receiver.wait_until_quiet(QUIET_PERIOD_S)
-            add_recording(self, recording)
             self.read_values()
             # The backup follows the reads, so that it has every recorded event. It adds to the audit log.
             add_backup_and_export(self, out)
@@ -198,32 +196,6 @@ def require_log_beyond_snapshots(node: Node, old_snapshots: dict[str, bytes], ol
         print(f"node {node.id}, shard {shard}: log starts at {entries.start}, second run is {old.stop}..{entries.stop}")
 
 
-def record_video(directory: Path) -> Path:
-    """Runs the demo, whose seller publishes over WHIP. Returns the directory with that show's recording."""
-    variables = {"RUSHROOM_MEDIA_RECORD_FREE_BYTES": "0"}
-    command = [str(binary()), "demo", "--dir", str(directory), "--no-bots", "--plain", "--quiet"]
-    with subprocess.Popen(command, env=environment() | variables) as demo:
-        try:
-            wait_for("a recorded segment", lambda: list(directory.glob("recordings/*/*/*.m4s")))
-        finally:
-            demo.send_signal(signal.SIGINT)
-    (manifest,) = directory.glob("recordings/*/*/manifest.json")
-    return manifest.parents[1]
-
-
-def add_recording(recorder: Recorder, recording: Path) -> None:
-    """Copies the demo's recording into the first node, under a new auction."""
-    auction, user = f"{PREFIXES[1]}-recorded", f"{PREFIXES[1]}-seller"
-    seller = Client(recorder.url, recorder.manifest.tokens[user])
-    seller.post("auctions", id=auction, title="Recorded", **TERMS)
-    shutil.copytree(recording, recorder.cluster.nodes[0].data / "recordings" / auction)
-    (stream,) = seller.get(f"auctions/{auction}/recordings")["items"]
-    # Playlists and `all.mp4` are generated for each request, so a later build may return other bytes for them.
-    stored = sorted(path.name for path in (recording / stream["stream"]).iterdir() if path.name != "manifest.json")
-    for suffix in ["", *(f"/{stream['stream']}/{name}" for name in stored)]:
-        recorder.exchanges.append(Exchange("files", f"/api/v1/auctions/{auction}/recordings{suffix}", user))
-
-
 def add_backup_and_export(recorder: Recorder, out: Path) -> None:
     backup = recorder.directory / "backup"
     backup.mkdir()
@@ -244,7 +216,7 @@ def add_schema(out: Path, checkout: Path) -> None:
 
 def record_sites(scratch: Path, provider: dict[str, str], declared: Declared, out: Path) -> None:
     """A site has one payment provider and one history of upgrades, so only all three together have every kind."""
-    missing = declared.without(NOT_RECORDED)
+    missing = declared.without(NOT_RECORDED).without(NO_LONGER_STORED)
     for recorder in (CommerceRecorder, EarningsRecorder, PortOneRecorder):
         missing = missing.without(recorder(scratch / recorder.name, provider).record(out, declared))
     if missing.record_kinds or missing.job_types:
@@ -274,7 +246,8 @@ def main() -> None:
         add_schema(out, options.checkout)
         record_sites(scratch, provider, declared, out)
         HistoriesRecorder(scratch / "histories", provider).record(out)
-        MarketplaceRecorder(scratch / "cluster", provider).record(out, record_video(scratch / "demo"))
+        MediaRecorder(scratch / "media", provider).record(out)
+        MarketplaceRecorder(scratch / "cluster", provider).record(out)
         shutil.copytree(out, destination)
 
 

@@ -8,6 +8,7 @@ state. It takes finished jobs from the release's own WAL, and commits them again
 import contextlib
 import re
 from collections.abc import Iterator
+from compression import zstd
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
@@ -15,12 +16,13 @@ from typing import Any, Self
 from cluster import SHARDS, Node
 from interfaces import sources
 
-from stored import protobuf
+from stored import conversion, protobuf
 from stored.record_store import DUE_MS, JOB_KIND, Job, RecordStore, job_type
 
 # Field 8 of a log entry, a `RecordCommit`: its tag and length, and the tag of its partition.
 COMMIT_START = re.compile(rb"(?=\x42[\x80-\xff]{0,2}[\x00-\x7f]\x0a)")
-# A restore writes this record straight into a snapshot, and the job `account.changed` deletes it.
+ZSTD_FRAME = re.compile(re.escape(b"\x28\xb5\x2f\xfd"))
+# A restore writes this record, and the job `account.changed` deletes it.
 PENDING_ERASURE = "pending_erasure"
 # This one is deleted as soon as every room has the change, which its job otherwise completes.
 PENDING_MODERATION = "seller_moderation_pending"
@@ -91,6 +93,16 @@ def _snapshot_records(snapshot: bytes, kind: str, partition_prefix: bytes) -> It
         yield fields
 
 
+def _packed_keys(pack: bytes, kinds: set[str]) -> Iterator[tuple[str, str]]:
+    """Yields the kind and the partition of each record in a pack's blocks, whose keys are `KIND\\0PARTITION\\0NAME`."""
+    key = re.compile(rb"(%s)\0([\w-]+)\0" % "|".join(sorted(kinds)).encode())
+    for start in ZSTD_FRAME.finditer(pack):
+        # The pattern also matches by chance.
+        with contextlib.suppress(zstd.ZstdError):
+            for kind, partition in key.findall(zstd.ZstdDecompressor().decompress(pack[start.start() :])):
+                yield kind.decode(), partition.decode()
+
+
 class Inventory:
     """What one node has written during a recording, and what it still stores."""
 
@@ -110,11 +122,17 @@ class Inventory:
                 elif kind == JOB_KIND and job_type(name) in STATE_MACHINE_JOBS:
                     self.written.setdefault((kind, partition, name), DUE_MS.pack(0))
         for snapshot in map(Path.read_bytes, self.node.data.rglob("*.snap")):
-            for fields in _snapshot_records(snapshot, PENDING_ERASURE, b""):
-                self.written[PENDING_ERASURE, fields[2].decode(), ""] = fields[5]
             for fields in _snapshot_records(snapshot, JOB_KIND, b"_shard-"):
                 if job_type(fields[3].decode()) == VERIFY_CUT:
                     self.written[JOB_KIND, fields[2].decode(), fields[3].decode()] = fields[5]
+
+    def inherit(self, jobs: list[Job], until_s: float) -> None:
+        """Collects an earlier recording's jobs that are due by `until_s`, since its log may no longer have them."""
+        self.shards |= {job.partition: job.shard for job in jobs}
+        for job in sorted(jobs, key=lambda job: job.due_ms):
+            if job.due_ms <= until_s * 1000 and not job.failures:
+                value = self.store.values(job.shard, JOB_KIND, job.partition).get(job.name)
+                self.written |= {(JOB_KIND, job.partition, job.name): value} if value else {}
 
     def locate(self) -> None:
         """Finds the shard of each partition that still has a record."""
@@ -137,7 +155,8 @@ class Inventory:
         erased = {partition for kind, partition, _ in self.written if kind == PENDING_ERASURE}
         for (kind, partition, name), value in reversed(self.written.items()):
             if kind in (PENDING_ERASURE, PENDING_MODERATION):
-                self.store.create(self.shards[partition], kind, partition, name, value)
+                if name not in self.store.values(self.shards[partition], kind, partition):
+                    self.store.create(self.shards[partition], kind, partition, name, value)
             elif kind == JOB_KIND and partition in self.shards and job_type(name) not in pending:
                 if (partition, name) in stored or (job_type(name) == ACCOUNT_CHANGED and partition not in erased):
                     continue
@@ -154,4 +173,9 @@ class Inventory:
         for kind, partition in (*{key[:2] for key in self.written if key[1] in self.shards}, *indexes):
             if kind not in stored and self.store.values(self.shards[partition], kind, partition):
                 stored.add(kind)
+        # The log may no longer have the records of an earlier recording.
+        for pack in conversion.packs(self.node):
+            for kind, partition in _packed_keys(pack.read_bytes(), declared):
+                if kind not in stored and self.store.values(int(pack.name.split("-")[1]), kind, partition):
+                    stored.add(kind)
         return stored

@@ -9,7 +9,7 @@ def decommission_fourth_node(recorder: Recorder) -> None:
     """The cluster map keeps the node, and names the successor that serves its data."""
     cluster = recorder.cluster
     node = Node(4, recorder.directory / "decommissioned", FIRST_PORT)
-    settings = {key: value for key, value in cluster.settings.items() if key != "cluster.founders"}
+    settings = {key: value for key, value in cluster.settings.items() if key != "cluster.initial_members"}
     node.start(settings | {"cluster.join": cluster.nodes[0].grpc}, cluster.clock_offset_s)
     try:
         wait_for("the fourth node", node.is_ready)

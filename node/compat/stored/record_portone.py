@@ -1,6 +1,5 @@
 """Records the `portone` fixture, its bank files, and a backup that lacks the last of them. `record.py` runs it."""
 
-import time
 from pathlib import Path
 
 from stored import bank_files, portone, webhooks
@@ -53,7 +52,7 @@ class PortOneRecorder(SiteRecorder):
 
     def restore_to_one_moment(self) -> None:
         """That leaves the job `sales.verify_cut`, and blocks bank files until staff have confirmed it."""
-        self.rewind(lambda: time.sleep(1))
+        self.rewind()
         self.await_job("sales.verify_cut")
         restore = self.operator.get("admin/bank-files")["restore"]
         self.operator.post("admin/bank-restore/confirm", restored_ms=restore["restored_ms"])

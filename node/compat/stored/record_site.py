@@ -3,7 +3,6 @@
 import dataclasses
 import tempfile
 import time
-from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -82,11 +81,11 @@ class SiteRecorder(Recorder):
             finally:
                 self.cluster.kill()
         conversion.require_trees(self.cluster)
-        received = self.receiver.received
+        refused = {sent.id: sent.event for sent in self.receiver.received if not self.is_accepted(sent.event)}
         manifest = dataclasses.replace(
             self.manifest,
             stopped_at_s=int(self.now_s()),
-            undelivered={sent.id: sent.event for sent in received if not self.is_accepted(sent.event)},
+            undelivered=self.manifest.undelivered | refused,
             cluster_version=cluster_version,
             jobs=[dataclasses.asdict(job) for job in jobs],
         )
@@ -120,13 +119,13 @@ class SiteRecorder(Recorder):
         self.backup.mkdir()
         return {"backup.url": self.backup.as_uri(), "backup.recipients": self.key.recipient}
 
-    def rewind(self, discarded: Callable[[], None]) -> None:
-        """Takes a backup before and after `discarded`, and restores the first. That repeats the second's erasures."""
+    def rewind(self) -> None:
+        """Takes two backups, and restores the first."""
         backups = Path(tempfile.mkdtemp(dir=self.directory))
         self.admin("backup", "--to", backups.as_uri(), "--all")
         time.sleep(1)
         at = datetime.fromtimestamp(self.now_s(), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        discarded()
+        time.sleep(1)
         self.admin("backup", "--to", backups.as_uri(), "--all")
         self.inventory.scan()
         admin = ("admin", "--node", self.cluster.nodes[0].grpc, "--who", "recorder")

@@ -61,7 +61,7 @@ class Recorder:
 
     def sign_in(self, name: str) -> tuple[str, Client]:
         session = signin.sign_in(self.url, name)
-        self.manifest.refresh_keys[name] = session["key"]
+        self.manifest.refresh_keys[name] = session["refresh_token"]
         return self.add_user(name, session)
 
     def guest(self, name: str) -> tuple[str, Client]:
@@ -88,13 +88,13 @@ class Recorder:
         """Waits while the shard has no leader, which happens when a busy machine causes a leadership transfer."""
 
         def attempt() -> Exchange | None:
-            result = exchange.send(url or self.url, self.manifest.tokens)
+            result = exchange.send(url or self.cluster.nodes[(exchange.node or 1) - 1].http, self.manifest.tokens)
             return result if result.status != 503 else None
 
         return wait_for(exchange.path, attempt)
 
     def read_values(self) -> None:
-        """Reads every value from the first node, and requires all nodes to return the same a while later."""
+        """Reads every value from one node, and requires all that serve it to return the same a while later."""
         time.sleep(QUIET_PERIOD_S)
         planned, self.exchanges = self.exchanges, [self.read(exchange) for exchange in self.exchanges]
         problems = [

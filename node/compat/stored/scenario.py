@@ -58,10 +58,12 @@ class Scenario:
         self.accounts(live)
         return self.exchanges
 
-    def read(self, source: Source, path: str, role: str | None = None, status: int = 200) -> None:
+    def read(
+        self, source: Source, path: str, role: str | None = None, status: int = 200, node: int | None = None
+    ) -> None:
         user = role if role in (None, "operator") else f"{self.prefix}-{role}"
         self.exchanges.append(
-            Exchange(source, path if path.startswith("/") else f"/api/v1/{path}", user, status=status)
+            Exchange(source, path if path.startswith("/") else f"/api/v1/{path}", user, status=status, node=node)
         )
 
     def create(self, name: str, *, start: bool = True, **terms: object) -> str:
@@ -110,7 +112,7 @@ class Scenario:
         self.bid("rival", auction, 2_000)
         self.seller.post(f"auctions/{auction}/pause")
         self.seller.post(f"auctions/{auction}/resume")
-        self.seller.put(f"auctions/{auction}/bidders/{self.ids['blocked']}", standing="barred")
+        self.seller.put(f"auctions/{auction}/bidders/{self.ids['blocked']}", status="barred")
         self.read("shard", f"auctions/{auction}/bidders", "seller")
         return auction
 
@@ -118,7 +120,7 @@ class Scenario:
         auction = self.create("paused", approval=True, duration_ms=DAY_MS)
         self.bid("rival", auction, 3_000, status=409)
         self.clients["rival"].post(f"auctions/{auction}/bidders")
-        self.seller.put(f"auctions/{auction}/bidders/{self.ids['winner']}", standing="admitted", up_to=50_000)
+        self.seller.put(f"auctions/{auction}/bidders/{self.ids['winner']}", status="admitted", up_to=50_000)
         self.bid("winner", auction, 1_200)
         self.seller.post(f"auctions/{auction}/extend", ms=60_000)
         self.operator.post(f"auctions/{auction}/pause", for_ms=DAY_MS)
@@ -135,7 +137,7 @@ class Scenario:
         self.operator.post(f"auctions/{cancelled}/cancel", reason="Listed by mistake")
         self.wait_until_closed(sold, "sold")
         self.wait_until_closed(unsold, "unsold")
-        self.create("relisted", start=False, again_of=unsold)
+        self.create("relisted", start=False, relist_of=unsold)
         self.read("shard", f"auctions/{sold}/receipt")
         self.read("shard", f"auctions/{sold}/order", "winner")
 
@@ -153,32 +155,26 @@ class Scenario:
     def moderation(self, auction: str) -> None:
         chat.post(self.clients["winner"], auction, "kept", "안녕하세요")
         removed = chat.post(self.clients["rival"], auction, "removed", "This message is removed")
-        orders: list[dict[str, Any]] = [
+        actions: list[dict[str, Any]] = [
             {"kind": "delete", "chat_epoch": removed["chat_epoch"], "cseq": removed["cseq"]},
             {"kind": "slow", "s": 5},
             {"kind": "pin", "text": "Ships on Monday"},
-            {"kind": "word", "word": "spam", "is": True},
-            {"kind": "host", "who": self.ids["winner"], "is": True},
-            {"kind": "quiet", "who": self.ids["rival"], "minutes": 10_080},
+            {"kind": "ban_word", "word": "spam", "is": True},
+            {"kind": "moderator", "who": self.ids["winner"], "is": True},
+            {"kind": "mute", "who": self.ids["rival"], "minutes": 10_080},
         ]
-        for order in orders:
-            self.seller.post(f"auctions/{auction}/chat/orders", **order)
-        self.read("shard", f"auctions/{auction}/chat/orders", "seller")
-        for path, count in (("history", 2), ("deeds", len(orders))):
+        for action in actions:
+            self.seller.post(f"auctions/{auction}/chat/moderation", **action)
+        self.read("shard", f"auctions/{auction}/chat/moderation", "seller")
+        for path, count in (("history", 2), ("moderation-log", len(actions))):
             self.wait_for_items(self.seller, f"auctions/{auction}/chat/{path}", count)
             self.read("archive", f"auctions/{auction}/chat/{path}", "seller")
 
     def image(self, auction: str) -> None:
-        content, tus = png(64), {"Tus-Resumable": "1.0.0"}
-        path = f"auctions/{auction}/goods"
-        created = self.seller.send("POST", f"/api/v1/{path}", headers=tus | {"Upload-Length": str(len(content))})
-        upload = created.headers["Location"].rsplit("/", 1)[1]
-        headers = tus | {"Upload-Offset": "0", "Content-Type": "application/offset+octet-stream"}
-        self.seller.send("PATCH", f"/api/v1/uploads/{upload}", content, headers)
-        (image,) = wait_for("the image", lambda: [i for i in self.seller.get(path)["items"] if i["work"] == "ready"])
-        self.read("shard", path, "seller")
+        image = self.seller.upload(auction, png(64))
+        self.read("shard", f"auctions/{auction}/media", "seller", node=1)
         for size in image["shown"]["sizes"]:
-            self.read("files", f"/goods/{auction}/{image['id']}/w{size}.webp")
+            self.read("files", f"/item-media/{auction}/{image['id']}/w{size}.webp", node=1)
 
     def accounts(self, watched: str) -> None:
         self.seller.put("me", name=f"판매자 {self.prefix}")
@@ -187,10 +183,10 @@ class Scenario:
         link = f"{self.seller.url}/auth/oidc?back=/me&link={ticket}&login_hint={self.prefix}-linked"
         self.seller.post("me/identities", proof=signin.follow_redirects(link, "#linked="))
         self.clients["rival"].put(f"me/auctions/{watched}", watching=True)
-        self.operator.put(f"admin/people/{self.ids['rival']}", roles=["bidder", "auditor"])
-        self.operator.put(f"admin/people/{self.ids['blocked']}", blocked="Did not pay")
+        self.operator.put(f"admin/users/{self.ids['rival']}", roles=["bidder", "auditor"])
+        self.operator.put(f"admin/users/{self.ids['blocked']}", blocked="Did not pay")
         self.read("shard", f"handles/{self.prefix}_shop")
-        self.read("shard", f"admin/people/{self.ids['blocked']}", "operator")
+        self.read("shard", f"admin/users/{self.ids['blocked']}", "operator")
         for role in ("seller", "winner", "rival"):
             self.read("shard", "me", role)
             self.read("shard", "me/auctions", role)

@@ -61,9 +61,9 @@ def follow_redirects(url: str, marker: str) -> str:
 
 
 def sign_in(url: str, name: str) -> Any:
-    """Returns the new session: `{token, user, key}`."""
+    """Returns the new session: `{token, user, refresh_token}`."""
     key = follow_redirects(f"{url}/auth/oidc?back=/&login_hint={name}", "#signed-in=")
-    return request(f"{url}/api/v1/auth/refresh", "POST", {"key": key}).json()
+    return request(f"{url}/api/v1/auth/refresh", "POST", {"refresh_token": key}).json()
 
 
 def extend(token: str, secret: bytes) -> str:

@@ -128,15 +128,12 @@ class RecordingProxy(BackgroundServer):
         self.calls: list[Call] = []
         # While this is set, every request gets a 503.
         self.is_down = False
-        # Gets the path of each request before the stand-in does.
-        self.before_request: Callable[[str], None] = lambda _: None
         proxy = self
 
         class Handler(BaseHTTPRequestHandler):
             def forward(self) -> None:
                 body = self.rfile.read(int(self.headers.get("Content-Length", "0")))
                 headers = {name: self.headers[name] for name in FORWARDED_HEADERS if name in self.headers}
-                proxy.before_request(self.path)
                 status, content = proxy.forward(self.command, self.path, headers, body)
                 self.send_response_only(status)
                 self.send_header("Content-Length", str(len(content)))

@@ -1,16 +1,16 @@
-"""The recorded responses that change because a fixture's data upgrades itself, each with its reason."""
+"""The recorded responses that change with a later release or cluster version, each with its reason."""
 
 import dataclasses
 from typing import Any
 
 from stored.commerce import PREFIX, lot
-from stored.exchange import Exchange
+from stored.exchange import Exchange, ReviewCount
 from stored.fixtures import Fixture
 from stored.marketplace import SHIPPING_FEE
 
 
 def expected(fixture: Fixture) -> list[Exchange]:
-    """Returns every recorded exchange, with the response that it must have at cluster version 8."""
+    """Returns every recorded exchange, with the response that this build must return."""
     return [_upgraded(fixture, exchange) for exchange in fixture.exchanges]
 
 
@@ -25,15 +25,19 @@ def with_shorter_reserve(exchange: Exchange, days: int) -> Exchange:
 def _upgraded(fixture: Fixture, exchange: Exchange) -> Exchange:
     if not isinstance(exchange.value, dict):
         return exchange
-    changes = _waiting_money_first(fixture, exchange)
+    changes = _with_new_action(exchange) if fixture.predates("0.7.0") else {}
+    if fixture.predates("0.6.0"):
+        changes |= _with_waiting_money(fixture, exchange)
     for version, changes_at in ((6, _at_version_6), (7, _at_version_7), (8, _at_version_8)):
         if not fixture.manifest.has_version(version):
             changes |= changes_at(fixture, exchange)
     return dataclasses.replace(exchange, value=exchange.value | changes)
 
 
-def _waiting_money_first(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
+def _with_waiting_money(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
     """After the limits that need a review, the list has the sellers whose money waits for a person."""
+    if exchange.path == "/api/v1/admin/queues" and "exposures" in exchange.value:
+        return {"exposures": ReviewCount(exchange.value["exposures"])}
     if exchange.path != "/api/v1/admin/exposures":
         return {}
     roles = ("seller", "trader", "held", "waiting", "reversed")
@@ -42,12 +46,24 @@ def _waiting_money_first(fixture: Fixture, exchange: Exchange) -> dict[str, Any]
     return {"items": items}
 
 
+def _with_new_action(exchange: Exchange) -> dict[str, Any]:
+    """`available_actions` lists the action that moves a payment's deadline."""
+    order = exchange.value
+    actions = order.get("available_actions")
+    if not isinstance(actions, list) or order["role"] == "buyer":
+        return {}
+    if order["state"] not in ("awaiting_checkout", "awaiting_payment", "payment_reported"):
+        return {}
+    position = actions.index("offer") if "offer" in actions else len(actions)
+    return {"available_actions": [*actions[:position], "set_deadline", *actions[position:]]}
+
+
 def _at_version_6(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
     value, ids = exchange.value, fixture.manifest.ids
     # A payment before checkout includes the base shipping fee.
-    if value.get("status") == "awaiting_checkout" and "amount_due" in value:
+    if value.get("state") == "awaiting_checkout" and "amount_due" in value:
         return {"amount_due": value["amount_due"] + SHIPPING_FEE}
-    # The first order API's list and the export include the orders of a claimed guest.
+    # The list of sales and the export include the orders of a claimed guest.
     prefix, sales_path = str(exchange.user).removesuffix("-winner"), "/api/v1/orders?limit=50"
     field = {sales_path: "items", "/api/v1/me/export": "orders"}.get(exchange.path)
     if field and f"{prefix}-merged-guest" in ids:

@@ -21,8 +21,6 @@ Event = dict[str, Any]
 PORT = 18900
 KEY = b"a test-only webhook signing key."
 ENDPOINT = f"http://127.0.0.1:{PORT}/hook whsec_{base64.b64encode(KEY).decode()}"
-# Responds with 410, which disables it.
-GONE_ENDPOINT = ENDPOINT.replace("/hook", "/gone")
 # Accepts Web Push messages.
 PUSH_PATH = "/push"
 ORDER_STEPS = ("created", "checked_out", "payment_reported", "paid", "shipped", "delivered", "canceled")
@@ -81,6 +79,7 @@ class Receiver(BackgroundServer):
             def do_POST(self) -> None:
                 length = int(self.headers["Content-Length"])
                 body = self.rfile.read(length)
+                # The `commerce` fixtures have this second endpoint, which a 410 has disabled.
                 if self.path == "/gone":
                     self.send_response_only(410)
                     self.end_headers()
