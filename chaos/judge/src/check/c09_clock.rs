@@ -22,6 +22,7 @@ use crate::{
     history::{Meta, Nanos},
     index::HistoryIndex,
 };
+use std::collections::HashSet;
 
 /// Largest proven gain that does not count as a jump.
 pub(super) const MAX_GAIN_MS: f64 = 20.0;
