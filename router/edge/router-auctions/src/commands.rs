@@ -20,7 +20,7 @@ use commerce_shows::pre_bids;
 use input::{AuctionInput, to_definition};
 use router_auth::{AuthUser, User};
 use router_core::{
-    dto::{AuctionBody, verdict_body},
+    dto::AuctionBody,
     http::{
         AuctionPath, IdempotencyKey, Json, RenamedJson,
         etag::header_tags,

@@ -5,7 +5,7 @@ use auction::{Action, Command, ShardTime, money::MONEY_MAX};
 use axum::{extract::State, http::HeaderMap};
 use router_auth::Bidder;
 use router_core::{
-    dto::{Amount, VerdictBody},
+    dto::{Amount, VerdictBody, verdict_body},
     http::{
         AuctionPath, IdempotencyKey, Json,
         extract::trace_parent,
