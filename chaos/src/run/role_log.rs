@@ -113,7 +113,7 @@ fn backlogs(cluster: &Cluster, shards: &BTreeSet<u32>, t: i64) -> impl Iterator<
     let node = cluster.me;
     let selected = cluster.shards.iter().filter(|shard| shards.contains(&shard.id));
     selected.flat_map(move |shard| {
-        shard.backlog.iter().map(move |behind| Backlog {
+        shard.backlog.iter().map(move |backlog| Backlog {
             t,
             node,
             shard: shard.id,
