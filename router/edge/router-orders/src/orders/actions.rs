@@ -234,7 +234,7 @@ impl FulfillmentAction {
 
 impl OrdersState {
     /// Applies an action, and audits it if an operator takes it.
-    async fn apply(
+    pub(super) async fn apply(
         &self,
         target: &OrderRef,
         user: &User,
