@@ -23,10 +23,7 @@ use commerce_core::{
     },
     registry::Registry,
 };
-use commerce_types::{
-    error::{Error, Result},
-    ids::ShowId,
-};
+use commerce_types::{error::Result, ids::ShowId};
 use marketplace::{
     outbox::{JOB_KIND, job_name, job_value},
     record::Change,

@@ -14,6 +14,7 @@ use router_core::http::{
     query,
 };
 use router_core::seller_identity::SaleIdentity;
+use router_users::seller_bodies::sale_identity;
 use serde::Serialize;
 use std::sync::Arc;
 use utoipa::ToSchema;
@@ -77,7 +78,7 @@ pub(crate) async fn get(
     let mut seller_identities = Vec::new();
     for terms in order.identities_of(&lines) {
         let details = commerce::identity::at_sale(&state.commerce, &order.seller, terms).await?;
-        seller_identities.push(SaleIdentity::new(terms, details));
+        seller_identities.push(sale_identity(terms, details));
     }
     let charges = charges.into_iter().map(|charge| ReceiptCharge {
         at_ms: charge.at_ms,
