@@ -77,7 +77,8 @@ mod tests {
     #[test]
     fn every_zone_of_the_database_can_be_read() {
         for name in TimeZoneDatabase::bundled().available() {
-            let zone = Zone::named(name.as_str()).expect(name.as_str());
+            let name = name.as_str();
+            let zone = Zone::named(name).expect(name);
             assert!(zone.local_time(4_102_444_800_000).is_some(), "{name}");
         }
         assert!(Zone::named("Mars/Olympus").is_none());
