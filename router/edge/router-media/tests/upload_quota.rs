@@ -19,7 +19,7 @@ fn quota_of(bytes: u64) -> SiteOptions {
 }
 
 /// An edge, and a seller with the draft `tea`.
-async fn start(fake: Fake, options: SiteOptions) -> (TestEdge, TestUser) {
+async fn start(fake: Fake, options: impl Into<SiteOptions>) -> (TestEdge, TestUser) {
     let media_store = Some(MediaStore::new(Arc::new(InMemory::new()), Path::default(), None, true));
     let edge = TestEdge::over(fake, options, |ports| Ports { media_store, ..ports }).await;
     let seller = edge.guest("seller").await;
