@@ -73,7 +73,8 @@ pub(crate) fn meta(history: &History) -> Meta {
 
 pub(crate) fn html(run: &Run, history: &History, report: &Report) -> String {
     let (meta, timeline) = (meta(history), Timeline::of(history));
-    let title = escape(&format!("Chaos run {}, seed {}", run.plan, meta.seed));
+    let title = format!("Chaos run {}, seed {}", run.plan, meta.seed);
+    let title = escape(&title);
     let problems = run.errors.iter().chain(&run.panics);
     let problems: String = problems.map(|text| format!("<pre>{}</pre>", escape(text))).collect();
     let accepted: u64 = timeline.buckets.iter().map(|bucket| bucket.accepted).sum();

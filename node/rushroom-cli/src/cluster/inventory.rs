@@ -18,7 +18,7 @@ const TRUNK_PORT: u16 = 5001;
 const PUBLISHER_PORT: u16 = 5100;
 
 /// Settings that differ between hosts or appear in `cluster.initial_members`, so `--set` cannot override them.
-const GENERATED_KEYS: [&str; 23] = [
+const GENERATED_KEYS: [&str; 22] = [
     "node.id",
     "node.roles",
     "node.zone",
