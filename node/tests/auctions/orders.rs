@@ -3,7 +3,7 @@
 
 use crate::common::{
     Cluster, NO_CA_CERTIFICATES, SHARDS, TIMEOUT, admin_json, auction, browser::call_api, create_users, http,
-    poll_json, run_admin, shipping_address,
+    poll_json, run_admin,
 };
 use reqwest::StatusCode;
 use serde_json::{Value, json};
@@ -43,7 +43,7 @@ async fn a_declined_order_is_offered_to_the_runner_up() {
             assert_eq!((got, actual), (status, Some(expected)), "{request}: {body:#}");
             body
         };
-    let checkout = || ("PUT", "/checkout", json!({"address": shipping_address()}));
+    let checkout = || ("PUT", "/checkout", json!({"address": address()}));
     let offer = || ("POST", "/offers", json!({"offer": 2}));
     check(0, tokens[0], READ, 404, "not_sold").await;
     for (bidder, amount) in [(0, 1_000), (1, 2_000), (2, 5_000)] {
@@ -113,6 +113,10 @@ async fn assert_order_listed(node: &str, seller: &str, buyer: &str, who_declined
     assert_eq!(sold(buyer, "?who=all").await.0, 403);
 }
 
+fn address() -> Value {
+    json!({"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Road"})
+}
+
 /// Sells `lot` for 5,000 and checks it out. Returns the tokens of the seller and the buyer.
 async fn sell_and_check_out(cluster: &Cluster) -> (Value, Value) {
     let api = cluster.api(0);
@@ -129,7 +133,7 @@ async fn sell_and_check_out(cluster: &Cluster) -> (Value, Value) {
             .unwrap()
             .ok
     );
-    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": shipping_address()}));
+    let (node, checkout) = (&cluster.nodes[1].http, json!({"address": address()}));
     let (status, body) = call_api(node, "PUT", "/api/v1/orders/lot/checkout", &buyer, checkout).await;
     assert_eq!(status, 200, "{body}");
     (json!(seller.token), buyer)
@@ -195,7 +199,7 @@ async fn a_checkout_and_its_webhooks_survive_the_loss_of_the_leader() {
     let (_, order) = call_api(node, "POST", "/api/v1/orders/lot/actions", &seller, confirm).await;
     assert_eq!(
         (&order["state"], &order["address"]),
-        (&json!("paid"), &shipping_address()),
+        (&json!("paid"), &address()),
         "{order}"
     );
     let mut missing = vec![
