@@ -42,7 +42,6 @@ async fn assert_allocations_per_bid(kit: TestEdge, bidders: [TestUser; 2], budge
     let before = allocations::count();
     tokio::task::spawn_blocking(run_clients).await.unwrap();
     let total = allocations::count() - before;
-    println!("MEASURED {budget} {total}");
     assert!(
         (BIDS..=budget * BIDS).contains(&total),
         "{total} allocations for {BIDS} bids"

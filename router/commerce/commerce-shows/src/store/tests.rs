@@ -6,7 +6,10 @@ use commerce_core::{
     ports::Cluster,
     testing::{CommitFault, MemoryCluster},
 };
-use commerce_types::ids::{fixed_id, stable_hash};
+use commerce_types::{
+    error::Error,
+    ids::{fixed_id, stable_hash},
+};
 use marketplace::record::RecordCommit;
 use serde_json::json;
 use std::sync::Arc;
