@@ -147,10 +147,8 @@ class ReleasedEarnings(SiteCase):
     def assert_deadlines_passed(self, site):
         site.await_order("expiring", {"state": "canceled", "cancel_reason": "expired"})
         site.await_order("waiting-period", PAID_OUT)
-        (stuck,) = site.user("held").get("balance")["stuck_orders"]
-        self.assertEqual(stuck["auction"], lot("held-unconfirmed"))
-        site.act("winner", "held-unconfirmed", "confirm_delivery")
-        site.await_order("held-unconfirmed", PAID_OUT)
+        if site.fixture.predates("0.7.0"):
+            self.assert_unshipped_delivery_awaits_the_buyer(site)
         site.await_order("trader-return-requested", {"withdrawal": {"stage": "lapsed"}})
         site.await_order("trader-return-received", {"state": "refunded", "withdrawal": {"stage": "accepted"}})
         self.assert_large_credit_awaits_approval(site)
@@ -161,6 +159,13 @@ class ReleasedEarnings(SiteCase):
         wait_for("the next invoice", lambda: len(site.user("trader").get("invoices")["items"]) > 1)
         numbers = {each["number"] for each in site.user("trader").get("invoices")["items"]}
         self.assertLessEqual({first["number"], first["number"].replace("-0001", "-0002")}, numbers)
+
+    def assert_unshipped_delivery_awaits_the_buyer(self, site):
+        """In those releases, a seller could declare a lot delivered without shipping it."""
+        (stuck,) = site.user("held").get("balance")["stuck_orders"]
+        self.assertEqual(stuck["auction"], lot("held-unconfirmed"))
+        site.act("winner", "held-unconfirmed", "confirm_delivery")
+        site.await_order("held-unconfirmed", PAID_OUT)
 
     def assert_large_credit_awaits_approval(self, site):
         operator, seller = site.user("operator"), site.id_of("waiting")

@@ -9,9 +9,9 @@ from stored import moderation
 from stored.client import Client
 from stored.exchange import compare
 from stored.fixtures import Fixture
-from stored.marketplace import ADDITIONAL_FEE, ADDRESS, RUNNER_UP_BID, SHIPPING_FEE
+from stored.marketplace import ADDITIONAL_FEE, ADDRESS, ORDERS, RUNNER_UP_BID, SHIPPING_FEE
 from stored.renamed import ENDED_STATES
-from stored.scenario import BUY_NOW, INCREMENT, ORDERS, PREFIXES
+from stored.scenario import BUY_NOW, INCREMENT, PREFIXES
 from stored.webhooks import Receiver
 
 # What no later step may change in an order that was checked out.

@@ -70,11 +70,8 @@ class EarningsScenario(CommerceScenario):
         self.operator.put(f"admin/users/{self.ids['second-operator']}", roles=["operator"])
         self.change_balance("held", "hold")
         self.sell("held-delivered", "winner", DELIVERED)
-        self.sell("held-unconfirmed", "winner", [])
-        self.clients["held"].post(f"auctions/{lot('held-unconfirmed')}/order", step="settle")
         self.change_balance("waiting", "adjust", currency="KRW", amount=LARGE_CREDIT)
-        for name in ("held-delivered", "held-unconfirmed"):
-            self.read_order(name, "winner", "held")
+        self.read_order("held-delivered", "winner", "held")
 
     def _debts(self) -> None:
         """One seller has paid their debt by card, and the other has the payment page open."""

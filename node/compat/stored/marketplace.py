@@ -1,4 +1,4 @@
-"""Adds what cluster version 5 stores to the scenario: shows, checkouts, guests, follows, reports and API tokens.
+"""Adds the marketplace to the scenario: shows, orders, guests, follows, reports and API tokens.
 
 As in `scenario.py`, the tests use these names and amounts, so add to them without changing them.
 """
@@ -12,7 +12,7 @@ from stored import signin
 from stored.client import Client
 from stored.exchange import Exchange
 from stored.fixtures import Manifest
-from stored.scenario import BUY_NOW, ORDERS, TERMS, Scenario
+from stored.scenario import BUY_NOW, TERMS, Scenario
 
 ADDRESS = {"name": "Ann", "phone": "010-1234-5678", "country": "KR", "postal_code": "06236", "line1": "1 Teheran-ro"}
 FULL_ADDRESS = {
@@ -35,27 +35,33 @@ RUNNER_UP_BID = 2_000
 # A role, and the name of a step of `MarketplaceScenario.step`.
 Step = tuple[str, str]
 CHECKED_OUT: list[Step] = [("winner", "checkout")]
-PAID: list[Step] = [*CHECKED_OUT, ("winner", "payment")]
-SHIPPED: list[Step] = [*PAID, ("seller", "ship")]
 REPORTED: list[Step] = [*CHECKED_OUT, ("winner", "report_payment")]
+PAID: list[Step] = [*REPORTED, ("seller", "confirm_payment")]
+SHIPPED: list[Step] = [*PAID, ("seller", "ship")]
+DELIVERED: list[Step] = [*SHIPPED, ("winner", "confirm_delivery")]
 SECOND_CHANCE: list[Step] = [*CHECKED_OUT, ("winner", "cancel"), ("seller", "offer")]
-# The status that each order must end in, and its steps. These use the checkout API, unlike `scenario.ORDERS`.
-CHECKOUTS: dict[str, tuple[str, list[Step]]] = {
-    "new": ("awaiting_checkout", []),
-    "unpaid": ("awaiting_payment", [("winner", "checkout-lax")]),
-    "overdue": ("awaiting_payment", [*CHECKED_OUT, ("seller", "due")]),
-    "paid": ("paid", PAID),
-    "marked-paid": ("paid", [*CHECKED_OUT, ("token-payments", "mark-paid")]),
-    "shipped": ("shipped", SHIPPED),
-    "delivered": ("delivered", [*SHIPPED, ("winner", "confirm_delivery")]),
-    "declined": ("canceled", [*CHECKED_OUT, ("winner", "cancel")]),
-    "refunded": ("canceled", [*PAID, ("seller", "cancel")]),
-    "second-chance": ("awaiting_payment", [*SECOND_CHANCE, ("rival", "checkout")]),
+# The state that each order must end in, and its steps. These are sold before their seller has shipping rates.
+ORDERS: dict[str, tuple[str, list[Step]]] = {
+    "order-open": ("awaiting_checkout", [("seller", "extend_deadline")]),
+    "order-held": ("payment_reported", REPORTED),
+    "order-settled": ("delivered", DELIVERED),
+    "order-released": ("refund_due", [*PAID, ("seller", "refund")]),
+    "order-offered": ("awaiting_checkout", [("winner", "cancel"), ("seller", "offer")]),
 }
-DIRECT_CHECKOUTS: dict[str, tuple[str, list[Step]]] = {
-    "reported": ("payment_reported", REPORTED),
-    "rejected": ("awaiting_payment", [*REPORTED, ("seller", "reject_payment")]),
-    "both-apis": ("payment_reported", [*CHECKED_OUT, ("winner", "pay-step")]),
+# These are sold afterwards.
+CHECKOUTS: dict[str, tuple[str, list[Step]]] = {
+    "checkout-new": ("awaiting_checkout", []),
+    "checkout-unpaid": ("awaiting_payment", [("winner", "checkout-lax")]),
+    "checkout-overdue": ("awaiting_payment", [*CHECKED_OUT, ("seller", "shorten_deadline")]),
+    "checkout-reported": ("payment_reported", REPORTED),
+    "checkout-rejected": ("awaiting_payment", [*REPORTED, ("seller", "reject_payment")]),
+    "checkout-paid": ("paid", PAID),
+    "checkout-marked-paid": ("paid", [*CHECKED_OUT, ("token-payments", "mark-paid")]),
+    "checkout-shipped": ("shipped", SHIPPED),
+    "checkout-delivered": ("delivered", DELIVERED),
+    "checkout-declined": ("canceled", [*CHECKED_OUT, ("winner", "cancel")]),
+    "checkout-refunded": ("refund_due", [*PAID, ("seller", "cancel")]),
+    "checkout-second-chance": ("awaiting_payment", [*SECOND_CHANCE, ("rival", "checkout")]),
 }
 
 
@@ -87,11 +93,11 @@ class MarketplaceScenario(Scenario):
 
     def run(self) -> list[Exchange]:
         super().run()
-        for name in ("sold", *ORDERS):
-            self.read_order(f"{self.prefix}-{name}", "rival" if name == "order-offered" else "winner")
+        self.read_order(f"{self.prefix}-sold")
+        self.orders(ORDERS)
         self.api_tokens()
         self.profiles()
-        self.checkouts()
+        self.orders(CHECKOUTS)
         self.guests()
         self.waiting_shows()
         self.started_shows()
@@ -160,45 +166,39 @@ class MarketplaceScenario(Scenario):
             case "checkout" | "checkout-lax":
                 address = FULL_ADDRESS if name == "checkout" else LAX_ADDRESS
                 client.put(f"orders/{auction}/checkout", address=address, lots=lots)
-            case "payment":
-                self.step(auction, role, "report_payment")
-                self.step(auction, "seller", "confirm_payment")
             case "report_payment":
                 client.post(actions, action=name, note="Sent as 홍길동")
             case "ship":
                 client.post(actions, action=name, carrier="CJ대한통운", tracking_number="012345678901")
             case "mark-paid":
                 client.post(f"admin/orders/{auction}/mark-paid", reference="bank-1")
-            case "due":
-                client.post(f"auctions/{auction}/order", step=name, hours=1)
-            case "offer" | "pay-step":
-                client.post(f"auctions/{auction}/order", step=name.removesuffix("-step"))
+            case "extend_deadline" | "shorten_deadline":
+                client.post(actions, action="set_deadline", hours=720 if name == "extend_deadline" else 1)
+            case "offer":
+                client.post(f"orders/{auction}/offers", offer=2)
             case _:
                 client.post(actions, action=name)
 
-    def read_order(self, auction: str, buyer: str = "winner", status: str | None = None) -> None:
-        """Reads an order through both APIs as each party, and as the other bidder."""
+    def read_order(self, auction: str, buyer: str = "winner", state: str | None = None) -> None:
+        """Reads an order as each party, and as the other bidder."""
         order = self.clients[buyer].get(f"orders/{auction}")
-        if status not in (None, order["status"]):
-            raise RuntimeError(f"the order of {auction} is {order['status']}, not {status}")
+        if state not in (None, order["state"]):
+            raise RuntimeError(f"the order of {auction} is {order['state']}, not {state}")
         for role in ("seller", buyer, "operator"):
             self.read("shard", f"orders/{auction}", role)
-            # This API does not know that an account has claimed a guest.
-            if role != buyer or order["buyer"]["id"] == self.ids[buyer]:
-                self.read("shard", f"auctions/{auction}/order", role)
         # After a second-chance offer, the winner still sees their own canceled order.
         other, other_status = ("winner", 200) if buyer == "rival" else ("rival", 404)
         self.read("shard", f"orders/{auction}", other, other_status)
         # The overdue order has expired by the time that the values are read.
-        if "checkout" in order["actions"] and not auction.endswith("-overdue"):
+        if "checkout" in order["available_actions"] and not auction.endswith("-overdue"):
             self.read("shard", f"orders/{auction}/quote", buyer)
 
-    def checkouts(self) -> None:
-        for name, (status, steps) in (CHECKOUTS | DIRECT_CHECKOUTS).items():
-            auction = self.sell(f"checkout-{name}")
+    def orders(self, plans: dict[str, tuple[str, list[Step]]]) -> None:
+        for name, (state, steps) in plans.items():
+            auction = self.sell(name)
             for role, step in steps:
                 self.step(auction, role, step)
-            self.read_order(auction, "rival" if name == "second-chance" else "winner", status)
+            self.read_order(auction, "rival" if ("seller", "offer") in steps else "winner", state)
 
     def guests(self) -> None:
         own, merged = self.sell("guest", "guest"), self.sell("merged", "merged-guest")
@@ -238,25 +238,26 @@ class MarketplaceScenario(Scenario):
 
     def started_shows(self) -> None:
         """Each has a combined order. The running show also has a sale that can still join its paid shipment."""
+        payment = PAID[len(CHECKED_OUT) :]
         plans: dict[str, tuple[str, list[str], list[Step]]] = {
-            "ended": ("shipped", ["released"], [("winner", "payment"), ("seller", "ship")]),
+            "ended": ("shipped", ["released"], [*payment, ("seller", "ship")]),
             "idle": ("awaiting_payment", ["queued"], []),
-            "running": ("paid", ["late", "withdrawn", "current", "queued"], [("winner", "payment")]),
+            "running": ("paid", ["late", "withdrawn", "current", "queued"], payment),
         }
         shows = {}
-        for name, (status, others, steps) in plans.items():
+        for name, (state, others, steps) in plans.items():
             show, (first, second, *rest) = self.show(name, ["first", "second", *others])
             shows[name] = (show, rest)
             self.sell_lots(show, [first, second])
             self.step(first, "winner", "checkout", (first, second))
             for role, step in steps:
                 self.step(first, role, step)
-            self.read_order(first, status=status)
-            self.read_order(second, status=status)
+            self.read_order(first, state=state)
+            self.read_order(second, state=state)
         self.seller.post(f"{shows['ended'][0]}/end")
         show, (late, withdrawn, current, _) = shows["running"]
         self.sell_lots(show, [late])
-        self.read_order(late, status="awaiting_checkout")
+        self.read_order(late, state="awaiting_checkout")
         self.seller.post(f"{show}/next")
         self.operator.post(f"auctions/{withdrawn}/cancel", reason="Chipped")
         self.seller.post(f"{show}/lots/{withdrawn}/relist")

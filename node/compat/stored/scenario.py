@@ -24,14 +24,6 @@ INCREMENT = 100
 # The longest allowed duration. The shard's clock does not run while the cluster is down.
 TERMS = {"currency": "KRW", "start_price": 1_000, "increments": [[0, INCREMENT]], "duration_ms": 30 * DAY_MS}
 BUY_NOW = 5_000
-# The order steps that follow each sale, and who takes them.
-ORDERS: dict[str, list[tuple[str, dict[str, Any]]]] = {
-    "order-open": [("seller", {"step": "due", "hours": 720})],
-    "order-held": [("winner", {"step": "pay"})],
-    "order-settled": [("winner", {"step": "pay"}), ("seller", {"step": "settle"})],
-    "order-released": [("winner", {"step": "pay"}), ("seller", {"step": "release"})],
-    "order-offered": [("winner", {"step": "decline"}), ("seller", {"step": "offer"})],
-}
 
 
 class Scenario:
@@ -52,7 +44,6 @@ class Scenario:
         live = self.live()
         self.paused()
         self.closed()
-        self.orders()
         self.moderation(live)
         self.image(live)
         self.accounts(live)
@@ -139,18 +130,6 @@ class Scenario:
         self.wait_until_closed(unsold, "unsold")
         self.create("relisted", start=False, relist_of=unsold)
         self.read("shard", f"auctions/{sold}/receipt")
-        self.read("shard", f"auctions/{sold}/order", "winner")
-
-    def orders(self) -> None:
-        for name, steps in ORDERS.items():
-            auction = self.create(name, buy_now=BUY_NOW)
-            self.bid("rival", auction, 2_000)
-            self.bid("winner", auction, BUY_NOW)
-            self.wait_until_closed(auction, "sold")
-            for role, step in steps:
-                self.clients[role].post(f"auctions/{auction}/order", **step)
-            self.read("shard", f"auctions/{auction}/order", "seller")
-        self.read("archive", "orders", "seller")
 
     def moderation(self, auction: str) -> None:
         chat.post(self.clients["winner"], auction, "kept", "안녕하세요")
