@@ -6,7 +6,19 @@ Snapshots are never edited. Empty this list when you record the next release.
 import re
 
 # The patterns of the findings, by snapshot.
-BREAKS: dict[str, list[str]] = {}
+BREAKS = {
+    "sources": [
+        # No page of the manual named this benchmark. Its variable remains as that of the key `archive.url`.
+        "make target bench-archive: removed",
+        "variable RUSHROOM_ARCHIVE_URL: removed",
+        # The stage `sim` runs these seeds.
+        "stage seeds: removed",
+    ],
+    "grpc": [
+        # Only release 0.2.0 left it unset. No node sends 0, so the bytes are the same.
+        r"rushroom\.cluster\.v1\.MemberReport number 6: changed from optional uint32 to uint32",
+    ],
+}
 
 
 def separate(snapshot: str, findings: list[str]) -> tuple[list[str], list[str]]:

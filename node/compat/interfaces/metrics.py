@@ -45,7 +45,8 @@ def parse_source(code: str) -> Json:
         loops = re.findall(rf"for {re.escape(argument)} in \[([^\]]*)\]", code[: call.start()])
         for name in names(argument) or names("".join(loops[-1:])):
             labels = {*re.findall(r'"(\w+)"\s*=>', rest), *metrics.get(name, {}).get("labels", [])}
-            metrics[name] = {"type": kind, "labels": sorted(labels)}
+            # The recorder's counters hold only integers, so a total of seconds is recorded as a gauge.
+            metrics[name] = {"type": "counter" if name.endswith("_seconds_total") else kind, "labels": sorted(labels)}
     return metrics
 
 
