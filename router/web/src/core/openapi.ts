@@ -128,9 +128,10 @@ export interface paths {
         /**
          * Import the bank's result file, all or nothing, or preview it with `dry_run`. It is safe to repeat. For operators.
          *     Recorded in the audit log.
-         * @description The file is delimited text in UTF-8, UTF-16 or CP949, with at most 2,000 rows and 100 columns. The delimiter is a
-         *     comma, semicolon, tab or `|`, or is named by `sep=`. The header needs a status, an amount and a memo with the
-         *     reference, under any common English or Korean name. Titles, totals and footnotes are skipped.
+         * @description The file is delimited text in UTF-8, CP949 or UTF-16 with a byte order mark. It has at most 2,000 rows and 100
+         *     columns. The delimiter is a comma, semicolon, tab or `|`, or is named by `sep=`. The header needs a status, an
+         *     amount and a memo with the reference, under any common English or Korean name. Titles, totals and footnotes are
+         *     skipped.
          *
          *     An account column is checked if there is one, as far as its digits are not masked or rounded. A reference that is
          *     cut off after the file's id is completed from the account and the amount, if only one transfer fits. A transfer that
@@ -816,30 +817,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/admin/people/{id}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/admin/users/{id}`.
-         * @deprecated
-         */
-        get: operations["getAdminPeople"];
-        /**
-         * Deprecated: use `/api/v1/admin/users/{id}`.
-         * @deprecated
-         */
-        put: operations["putAdminPeople"];
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/admin/queues": {
         parameters: {
             query?: never;
@@ -1069,26 +1046,6 @@ export interface paths {
          *     no audit entry. Returns 409 with the leader if another node leads the shard.
          */
         get: operations["getAdminShardBackup"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/admin/shards/{id}/image": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/admin/shards/{id}/backup`.
-         * @deprecated
-         */
-        get: operations["getAdminShardImage"];
         put?: never;
         post?: never;
         delete?: never;
@@ -1740,46 +1697,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/admin/work": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/admin/media-jobs`.
-         * @deprecated
-         */
-        get: operations["getAdminWork"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/admin/work/{id}/{good}/retry": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        get?: never;
-        put?: never;
-        /**
-         * Deprecated: use `/api/v1/admin/media-jobs/{id}/{media}/retry`.
-         * @deprecated
-         */
-        post: operations["postAdminWorkRetry"];
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/auctions": {
         parameters: {
             query?: never;
@@ -1956,27 +1873,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/auctions/{id}/chat/deeds": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation-log`.
-         * @deprecated
-         * @description Actions are listed under their deprecated `kind` names.
-         */
-        get: operations["getAuctionChatDeeds"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/auctions/{id}/chat/history": {
         parameters: {
             query?: never;
@@ -2038,50 +1934,10 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /**
-         * List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors.
-         * @description Actions are listed under their deprecated `kind` names.
-         */
+        /** List the moderation actions in an auction's chat. For its seller, moderators, operators and auditors. */
         get: operations["getAuctionChatModerationLog"];
         put?: never;
         post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/auctions/{id}/chat/orders": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation`.
-         * @deprecated
-         */
-        get: operations["getAuctionChatOrders"];
-        put?: never;
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/chat/moderation`.
-         * @deprecated
-         * @description A chat has at most 200 banned words and 20 moderators, whom only the seller and operators appoint. A pinned text has
-         *     at most 300 characters.
-         *
-         *     Banned words apply to messages and to their senders' names, except for the seller and the moderators. Matching
-         *     ignores case, width and separators, and recognizes look-alikes such as `sp4m`. An ASCII word matches only whole, and
-         *     a Korean word of several syllables also inside another. Banning a word renames nobody.
-         *
-         *     Chat stays open for `raft.cold_after_ms` after the close, but its settings can no longer change. Once it has closed,
-         *     only the seller, the moderators on the seller's list and staff can delete messages.
-         *
-         *     `delete` returns 404 `no_line` if the message is not found or is already removed. With `at_ms` it succeeds even if
-         *     the message is not found, which covers one that viewers saw just before a leader crashed. A pin of the message goes
-         *     with it.
-         */
-        post: operations["postAuctionChatOrders"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2180,61 +2036,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/auctions/{id}/goods": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/media`.
-         * @deprecated
-         * @description For anyone but the seller, the list may be a second old. A copy of a lot lists only its own media, not those that it
-         *     shares.
-         */
-        get: operations["getAuctionGoods"];
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/media`.
-         * @deprecated
-         */
-        put: operations["putAuctionGoods"];
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/media`.
-         * @deprecated
-         * @description An item has at most 24 images and videos. Images are scaled to fit 1920x16383. HDR gain maps, Dolby Vision metadata
-         *     and audio in uncommon codecs are dropped.
-         *
-         *     If the server has lost an item's files, the next upload that becomes ready takes their place, preferably that of a
-         *     lost file with the same name. A closed auction accepts one upload for each lost file.
-         */
-        post: operations["postAuctionGoods"];
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/api/v1/auctions/{id}/goods/{good}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        get?: never;
-        put?: never;
-        post?: never;
-        /**
-         * Deprecated: use `/api/v1/auctions/{id}/media/{media}`.
-         * @deprecated
-         */
-        delete: operations["deleteAuctionGood"];
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/auctions/{id}/media": {
         parameters: {
             query?: never;
@@ -2291,25 +2092,13 @@ export interface paths {
             path?: never;
             cookie?: never;
         };
-        /** Get an auction's order. For its buyer, its seller and operators. */
+        /**
+         * Use `/api/v1/orders/{id}`. Only the previous release's page needs this route, and the next release removes it.
+         * @deprecated
+         */
         get: operations["getAuctionOrder"];
         put?: never;
-        /**
-         * Advance an order: pay, decline, offer, settle or refund.
-         * @description This older API has no addresses or shipping, and new clients need it only for the step `due`. It works on the same
-         *     orders as `/api/v1/orders/{id}/actions`. The steps change the `stage` as follows:
-         *
-         *     - `pay`: from `open` to `held`, also before checkout. It includes the base shipping fee.
-         *     - `decline`, and `end` once the order is overdue: from `open` to `free`.
-         *     - `settle`: from `held` to `settled`. Unless the lot has shipped, its payout needs the buyer's confirmation.
-         *     - `release`: from `held` to `free`.
-         *     - `offer`: from `free`, or `open` and overdue, to `open`. The price must reach the reserve.
-         *
-         *     With direct payments, `held` after `pay` means only that the buyer reports having paid, so the seller must confirm
-         *     receipt before shipping. The action `report_payment` leaves the stage `open`, and must be confirmed or rejected
-         *     before `decline`, `end` or `offer`.
-         */
-        post: operations["postAuctionOrder"];
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -4342,26 +4131,6 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
-    "/api/v1/people": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/api/v1/users`.
-         * @deprecated
-         */
-        get: operations["getPeople"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/problems": {
         parameters: {
             query?: never;
@@ -5235,26 +5004,6 @@ export interface paths {
         patch: operations["patchUpload"];
         trace?: never;
     };
-    "/api/v1/uploads/{upload}/door": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        get?: never;
-        put?: never;
-        /**
-         * Deprecated: use `/api/v1/uploads/{upload}/presign`.
-         * @deprecated
-         */
-        post: operations["postUploadDoor"];
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
     "/api/v1/uploads/{upload}/presign": {
         parameters: {
             query?: never;
@@ -5349,68 +5098,6 @@ export interface paths {
          *     wrong) and `unavailable` (the cluster could not store the session).
          */
         get: operations["getAuthCallback"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/goods/{id}/cover": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/item-media/{id}/cover`.
-         * @deprecated
-         */
-        get: operations["getGoodCover"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/goods/{id}/{good}/until/{seal}/{file}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/item-media/{id}/{media}/until/{signature}/{file}`.
-         * @deprecated
-         */
-        get: operations["getGoodUntil"];
-        put?: never;
-        post?: never;
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/goods/{id}/{good}/{file}": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        /**
-         * Deprecated: use `/item-media/{id}/{media}/{file}`.
-         * @deprecated
-         * @description Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
-         *     never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
-         */
-        get: operations["getGood"];
         put?: never;
         post?: never;
         delete?: never;
@@ -5535,7 +5222,7 @@ export interface paths {
         /**
          * Get a file of an image or video.
          * @description Each width of an image is available as `wWIDTH.webp` and `wWIDTH.avif`, and up to 960 pixels as `wWIDTH.jpg`. Files
-         *     never change. Responses link to the same files under `/goods/`, which CDNs have already cached.
+         *     never change.
          */
         get: operations["getItemMedia"];
         put?: never;
@@ -6185,7 +5872,7 @@ export interface components {
                 [key: string]: string;
             };
             /** @description The user's chat messages, newest first. */
-            messages?: components["schemas"]["OwnChatRecord"][];
+            messages: components["schemas"]["OwnChatRecord"][];
             /** @description The threads of the user's purchases and sales, each oldest first. */
             order_messages: components["schemas"]["OrderMessage"][];
             /** @description The photos of those messages. */
@@ -6204,21 +5891,11 @@ export interface components {
                 [key: string]: components["schemas"]["ExportedRecord"][];
             };
             reminders: components["schemas"]["LotReminder"][];
-            /**
-             * @deprecated
-             * @description Use `messages`.
-             */
-            said: components["schemas"]["OwnChatRecord"][];
             saved_shows: components["schemas"]["SavedShowEntry"][];
             seller_application?: components["schemas"]["SellerApplication"] | null;
             seller_settings: components["schemas"]["SellerSettings"];
             wallet: components["schemas"]["Wallet"];
         };
-        /**
-         * @deprecated
-         * @description Use `AdminAccountChange`.
-         */
-        AccountJudgement: components["schemas"]["AdminAccountChange"];
         /** @description A pre-bid placed by the user. */
         AccountPreBid: {
             /**
@@ -6239,11 +5916,6 @@ export interface components {
             /** Format: int64 */
             used_ms: number;
         };
-        /**
-         * @deprecated
-         * @description Use `RelatedAuction`.
-         */
-        AccountTie: components["schemas"]["RelatedAuction"];
         /** @description A replica move in progress. */
         ActiveMove: components["schemas"]["ReplicaMove"] & {
             /** @description Why it is blocked. */
@@ -6435,7 +6107,7 @@ export interface components {
              * @deprecated
              * @description Use `min_next_bid`.
              */
-            least: number;
+            least?: number;
             /**
              * Format: int64
              * @description Time left while paused.
@@ -6445,7 +6117,7 @@ export interface components {
              * Format: int64
              * @description Minimum next bid.
              */
-            min_next_bid?: number;
+            min_next_bid: number;
             /**
              * Format: int64
              * @description The highest amount that a new bidder may bid without the seller's approval.
@@ -6651,7 +6323,7 @@ export interface components {
          * @description An action that the caller may take. `offer` is `POST /orders/{id}/offers`, and `checkout` has its own route too.
          * @enum {string}
          */
-        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer" | "advance_refund" | "confirm_payout" | "retry_transfers" | "offer_refund" | "accept_refund" | "decline_refund" | "release_payout" | "withdraw" | "ship_return" | "receive_return" | "accept_return" | "close_return";
+        AvailableAction: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel" | "correct_address" | "refund" | "refund_part" | "confirm_refund" | "open_dispute" | "resolve_dispute" | "offer" | "advance_refund" | "confirm_payout" | "retry_transfers" | "offer_refund" | "accept_refund" | "decline_refund" | "release_payout" | "withdraw" | "ship_return" | "receive_return" | "accept_return" | "close_return" | "set_deadline";
         /** @description The state of continuous backup. The cluster can be restored to any time in the restore window. */
         BackupHealth: {
             /**
@@ -7088,8 +6760,8 @@ export interface components {
              * @deprecated
              * @description Use `status`.
              */
-            standing: components["schemas"]["BidderApproval"];
-            status?: components["schemas"]["BidderApproval"];
+            standing?: components["schemas"]["BidderApproval"];
+            status: components["schemas"]["BidderApproval"];
             /**
              * Format: int64
              * @description The bidder's bid limit. Absent if unlimited.
@@ -7136,18 +6808,16 @@ export interface components {
             suspended_until_ms?: number | null;
         };
         /**
-         * @deprecated
-         * @description Use `BidderStatusRequest`.
-         */
-        BidderStanding: components["schemas"]["BidderStatusRequest"];
-        /**
          * @description Whether the caller leads.
          * @enum {string}
          */
         BidderStatus: "none" | "leading" | "outbid" | "won" | "lost";
         /** @description A bidder's new status. */
         BidderStatusRequest: {
-            /** @enum {string} */
+            /**
+             * @description `standing` is its deprecated name.
+             * @enum {string}
+             */
             status: "admitted";
             /**
              * Format: int64
@@ -7155,37 +6825,17 @@ export interface components {
              */
             up_to?: number | null;
         } | {
-            /** @enum {string} */
+            /**
+             * @description `standing` is its deprecated name.
+             * @enum {string}
+             */
             status: "barred";
         } | {
-            /** @enum {string} */
+            /**
+             * @description `standing` is its deprecated name.
+             * @enum {string}
+             */
             status: "none";
-        } | {
-            /**
-             * @deprecated
-             * @description Use `status`.
-             * @enum {string}
-             */
-            standing: "admitted";
-            /**
-             * Format: int64
-             * @description The bid limit. Absent if unlimited.
-             */
-            up_to?: number | null;
-        } | {
-            /**
-             * @deprecated
-             * @description Use `status`.
-             * @enum {string}
-             */
-            standing: "barred";
-        } | {
-            /**
-             * @deprecated
-             * @description Use `status`.
-             * @enum {string}
-             */
-            standing: "none";
         };
         /** @description The bidders visible to the caller. */
         Bidders: {
@@ -7200,7 +6850,6 @@ export interface components {
         BilledLot: components["schemas"]["OrderLot"] & {
             /** Format: int32 */
             offer: number;
-            state: components["schemas"]["OrderState"];
             /**
              * Format: int64
              * @description For how many days after the delivery the buyer may withdraw.
@@ -7353,11 +7002,6 @@ export interface components {
             name: string;
             text: string;
         };
-        /**
-         * @deprecated
-         * @description Use `ModerationRecord`.
-         */
-        ChatDeed: components["schemas"]["ModerationRecord"];
         /** @description A page of chat history. */
         ChatHistoryPage: {
             /** @description Newest first. */
@@ -7365,11 +7009,6 @@ export interface components {
             /** @description Cursor of the next page, or `null` on the last page. */
             next?: string | null;
         };
-        /**
-         * @deprecated
-         * @description Use `ModerationAction`.
-         */
-        ChatOrder: components["schemas"]["ModerationAction"];
         /** @description Recent chat messages. */
         ChatPage: {
             items: components["schemas"]["Chat"][];
@@ -7425,9 +7064,9 @@ export interface components {
              * @deprecated
              * @description Use `moderators`.
              */
-            hosts: string[];
+            hosts?: string[];
             /** @description The chat's moderators, besides the seller. */
-            moderators?: string[];
+            moderators: string[];
             /** @description Muted users. Sent to moderators only. */
             muted?: components["schemas"]["MutedUser"][] | null;
             /** @description The pinned message, or an empty string. */
@@ -7564,17 +7203,17 @@ export interface components {
                 [key: string]: number;
             };
             /**
-             * @description `seen` is the deprecated spelling.
+             * @description `seen` is its deprecated name.
              * @enum {string}
              */
-            t: "latency" | "seen";
+            t: "latency";
         };
         /** @description A video clip of the close. */
         Clip: {
             /** @description The codecs (RFC 6381). */
             codecs: string[];
             /** @description False while the last seconds are still being recorded. */
-            complete?: boolean;
+            complete: boolean;
             /** Format: int64 */
             duration_ms: number;
             /** @description URL of the clip as one MP4 file. */
@@ -7603,11 +7242,6 @@ export interface components {
              */
             sold_at_ms: number;
             stream: string;
-            /**
-             * @deprecated
-             * @description Use `complete`.
-             */
-            whole: boolean;
         };
         /** @description A segment file of a clip. */
         ClipPart: {
@@ -7681,7 +7315,8 @@ export interface components {
         ClusterOverview: {
             /** @description Recent changes of the map, oldest first. */
             audit: components["schemas"]["MapAuditEntry"][];
-            backup?: components["schemas"]["BackupHealth"] | null;
+            /** @description The state of continuous backup. */
+            backup: components["schemas"]["BackupHealth"];
             /**
              * Format: int64
              * @description The epoch of the cluster map.
@@ -7689,8 +7324,8 @@ export interface components {
             epoch: number;
             /** @description Recently finished moves, oldest first. */
             history: components["schemas"]["FinishedMove"][];
-            /** @description Everything that holds the cluster. Absent from releases up to 0.5.0. */
-            holds?: components["schemas"]["ClusterHold"][] | null;
+            /** @description Everything that holds the cluster. */
+            holds: components["schemas"]["ClusterHold"][];
             /** @description The meta shard's leader did not respond, so the map may be stale. */
             may_be_old: boolean;
             /** @description Replica moves in progress. */
@@ -7709,7 +7344,8 @@ export interface components {
             region_policy?: components["schemas"]["RegionPolicy"] | null;
             /** @description All nodes, including the stateless ones. */
             roster?: components["schemas"]["RosterEntry"][];
-            run_state?: components["schemas"]["RunState"] | null;
+            /** @description Whether the cluster is the live site. */
+            run_state: components["schemas"]["RunState"];
             /** @description Shards that are offline for a restore or unsafe recovery. */
             sealed: components["schemas"]["RecoveryFence"][];
             /** @description All shards, starting with the meta shard (0). */
@@ -7721,7 +7357,7 @@ export interface components {
             version: number;
             /** @description Shards whose next move has to wait. */
             waits: components["schemas"]["BlockedShard"][];
-            /** @description Problems with the nodes' configuration, disks or regions. Each hold is repeated here, starting with its message. */
+            /** @description Problems with the nodes' configuration, disks or regions. */
             warnings: string[];
         };
         /** @description One node's view of the nodes, shards and streams. */
@@ -7900,16 +7536,6 @@ export interface components {
              */
             return_path: string;
         };
-        /**
-         * @deprecated
-         * @description Use `AuditRecord`.
-         */
-        Deed: components["schemas"]["AuditRecord"];
-        /**
-         * @deprecated
-         * @description Use `AuditPage`.
-         */
-        DeedPage: components["schemas"]["AuditPage"];
         /** @description A rush of bids on one auction, with or without a node kill. It is running until it has a result or an error. */
         DemoExperiment: {
             /** @description Why nothing could be measured. */
@@ -8394,16 +8020,6 @@ export interface components {
             /** @description A bearer token that can only get and submit this form, for two hours. Absent if the request had such a token. */
             token?: string | null;
         };
-        /**
-         * @deprecated
-         * @description Use `SearchResult`.
-         */
-        Found: components["schemas"]["SearchResult"];
-        /**
-         * @deprecated
-         * @description Use `SearchPage`.
-         */
-        FoundPage: components["schemas"]["SearchPage"];
         /** @description An action on an order. A payment, a shipment and a delivery also apply to the lots of the same parcel. */
         FulfillmentAction: {
             /** @enum {string} */
@@ -8440,6 +8056,14 @@ export interface components {
         } | {
             /** @enum {string} */
             action: "reject_payment";
+        } | {
+            /** @enum {string} */
+            action: "set_deadline";
+            /**
+             * Format: int32
+             * @description The time left to pay, counted from now.
+             */
+            hours: number;
         } | {
             /** @enum {string} */
             action: "ship";
@@ -8552,11 +8176,6 @@ export interface components {
         };
         /** @description The gateway may admit the client. */
         GatewayGrant: {
-            /**
-             * @deprecated
-             * @description Always absent, because keys no longer expire.
-             */
-            extended_key?: string | null;
             /** @description Whether the show or auction has a publisher, which may be this gateway. */
             live: boolean;
         };
@@ -8568,36 +8187,14 @@ export interface components {
         };
         /** @description A client's attempt to use the gateway. Other fields are ignored. */
         GatewayRequest: {
-            /** @description `publish` for an encoder, or `read` for the republishing process in the gateway of release 0.3.0. */
+            /** @description Always `publish`. */
             action?: string;
-            /** @description The client's address. Only loopback addresses may read. */
-            ip?: string;
             /** @description `live/` and the id of the show or auction. */
             path?: string;
-            /** @description The query of the client's URL, which contains `key=`. */
+            /** @description `key=` and the stream key, without its prefix `rr1.ID.`. */
             query?: string;
             report?: components["schemas"]["GatewayReport"] | null;
         };
-        /**
-         * @deprecated
-         * @description Use `ItemMedia`.
-         */
-        Good: components["schemas"]["ItemMedia"];
-        /**
-         * @deprecated
-         * @description Use `MediaInfo`.
-         */
-        GoodShown: components["schemas"]["MediaInfo"];
-        /**
-         * @deprecated
-         * @description Use `Gallery`.
-         */
-        Goods: components["schemas"]["Gallery"];
-        /**
-         * @deprecated
-         * @description Use `GalleryOrder`.
-         */
-        GoodsOrder: components["schemas"]["GalleryOrder"];
         /** @description A request for a guest token. */
         Guest: {
             /**
@@ -8657,11 +8254,6 @@ export interface components {
             /** @description Live shows (with video first, then by viewers), then upcoming ones by start time. */
             shows: components["schemas"]["ShowCard"][];
         };
-        /**
-         * @deprecated
-         * @description Use `ChatSettings`.
-         */
-        House: components["schemas"]["ChatSettings"];
         /** @description A linked login identity. */
         Identity: {
             id: string;
@@ -8903,16 +8495,6 @@ export interface components {
             /** @description Newest first. */
             keys: components["schemas"]["JsonWebKey"][];
         };
-        /**
-         * @deprecated
-         * @description Use `ModerationPage`.
-         */
-        KeptPage: components["schemas"]["ModerationPage"];
-        /**
-         * @deprecated
-         * @description Use `RefreshRequest`.
-         */
-        KeyBody: components["schemas"]["RefreshRequest"];
         /** @description A bank that can receive won. */
         KoreanBank: {
             /** @description The three-digit code of the Korea Financial Telecommunications and Clearings Institute. */
@@ -8929,17 +8511,11 @@ export interface components {
         LayerChoice: {
             /**
              * Format: int32
-             * @description The display height in device pixels. Selects the smallest layer that is at least this high.
+             * @description The display height in device pixels. Selects the smallest layer that is at least this high. `rows` is its deprecated name.
              */
             max_height?: number | null;
             /** @description A layer's RID. Mutually exclusive with `max_height`. */
             name?: string | null;
-            /**
-             * Format: int32
-             * @deprecated
-             * @description Use `max_height`.
-             */
-            rows?: number | null;
         };
         /** @description A shard's leader. */
         LeaderAddress: {
@@ -9207,11 +8783,6 @@ export interface components {
          * @enum {string}
          */
         LotStatus: "queued" | "skipped" | "starting" | "live" | "closed";
-        /**
-         * @deprecated
-         * @description Use `MapChangeRequest`.
-         */
-        MapAsk: components["schemas"]["MapChangeRequest"];
         /** @description A recorded change of the cluster map. */
         MapAuditEntry: {
             /**
@@ -9342,11 +8913,8 @@ export interface components {
              */
             shard: number;
         } | {
-            /**
-             * @description `lift` is the deprecated spelling.
-             * @enum {string}
-             */
-            kind: "clear_override" | "lift";
+            /** @enum {string} */
+            kind: "clear_override";
             /**
              * Format: int64
              * @description Node id.
@@ -9372,11 +8940,8 @@ export interface components {
             /** @enum {string} */
             kind: "pause";
         } | {
-            /**
-             * @description `go` is the deprecated spelling.
-             * @enum {string}
-             */
-            kind: "resume_rebalance" | "go";
+            /** @enum {string} */
+            kind: "resume_rebalance";
         } | {
             /** @enum {string} */
             kind: "upgrade";
@@ -9461,8 +9026,8 @@ export interface components {
             decommissioning?: boolean;
             /** @description Its `host:port` for other nodes. */
             grpc: string;
-            /** @description Whether it holds a replica of the meta shard. Release 0.2.0 sends only `keeps_map`. */
-            has_meta_replica?: boolean | null;
+            /** @description Whether it holds a replica of the meta shard. */
+            has_meta_replica: boolean;
             /** @description Its base URL for clients. */
             http: string;
             /**
@@ -9472,7 +9037,7 @@ export interface components {
             id: number;
             /**
              * @deprecated
-             * @description Deprecated: use `has_meta_replica`.
+             * @description Deprecated: use `has_meta_replica`. A stateless node of release 0.6.0 requires it.
              */
             keeps_map: boolean;
             /**
@@ -9520,12 +9085,6 @@ export interface components {
              * @description A video's duration in milliseconds.
              */
             duration_ms?: number | null;
-            /**
-             * Format: int64
-             * @deprecated
-             * @description Use `duration_ms`.
-             */
-            film_ms?: number | null;
             /** Format: int32 */
             h: number;
             /** @description The available widths. */
@@ -9536,16 +9095,6 @@ export interface components {
              */
             w: number;
         };
-        /**
-         * @deprecated
-         * @description Use `MyAuction`.
-         */
-        Mine: components["schemas"]["MyAuction"];
-        /**
-         * @deprecated
-         * @description Use `MyAuctionPage`.
-         */
-        MinePage: components["schemas"]["MyAuctionPage"];
         /** @description A chat moderation action. */
         ModerationAction: {
             /** @enum {string} */
@@ -9554,10 +9103,10 @@ export interface components {
             s: number;
         } | {
             /**
-             * @description `quiet` is the deprecated spelling.
+             * @description `quiet` is its deprecated name.
              * @enum {string}
              */
-            kind: "mute" | "quiet";
+            kind: "mute";
             /** @description Duration, at most 10,080 (a week). 0 unmutes. */
             minutes: number;
             /** @description User id. */
@@ -9566,10 +9115,10 @@ export interface components {
             /** @description True to add, false to remove. */
             is: boolean;
             /**
-             * @description `host` is the deprecated spelling.
+             * @description `host` is its deprecated name.
              * @enum {string}
              */
-            kind: "moderator" | "host";
+            kind: "moderator";
             /** @description User id. */
             who: string;
         } | {
@@ -9594,10 +9143,10 @@ export interface components {
             /** @description True to ban, false to unban. */
             is: boolean;
             /**
-             * @description `word` is the deprecated spelling.
+             * @description `word` is its deprecated name.
              * @enum {string}
              */
-            kind: "ban_word" | "word";
+            kind: "ban_word";
             /** @description The word, at least two letters or digits long. */
             word: string;
         } | {
@@ -9687,11 +9236,6 @@ export interface components {
         };
         /** @description An auction's definition. */
         NewAuction: {
-            /**
-             * @deprecated
-             * @description Use `relist_of`.
-             */
-            again_of?: string | null;
             /** @description Only bidders approved by the seller may bid. */
             approval?: boolean;
             bidder_level?: components["schemas"]["BidderLevel"] | null;
@@ -9722,7 +9266,7 @@ export interface components {
              *     and ignored by an edit.
              */
             rehearsal?: string | null;
-            /** @description An earlier auction of the same seller that this one relists. */
+            /** @description An earlier auction of the same seller that this one relists. `again_of` is its deprecated name. */
             relist_of?: string | null;
             /** Format: int64 */
             reserve?: number | null;
@@ -10056,7 +9600,7 @@ export interface components {
              */
             start_price?: number | null;
         };
-        /** @description The order of a sold auction. */
+        /** @description The summary of a sold auction's order. `/api/v1/orders/{id}` has the whole order. */
         Order: {
             /**
              * Format: int64
@@ -10084,49 +9628,10 @@ export interface components {
             offer: number;
             /** @description The seller's user id. */
             seller: string;
-            /**
-             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
-             * @enum {string}
-             */
-            stage: "open" | "held" | "settled" | "free";
+            state: components["schemas"]["OrderState"];
             /** @description The buyer to whom the item is, or was last, offered. */
             to: string;
         };
-        /** @description An action on an order. */
-        OrderAction: {
-            /** @description The payment provider's id of the payment method. */
-            method?: string;
-            /** @enum {string} */
-            step: "pay";
-        } | {
-            /** @enum {string} */
-            step: "decline";
-        } | {
-            /**
-             * Format: int32
-             * @description Hours until the deadline, from 1 to 720.
-             */
-            hours: number;
-            /** @enum {string} */
-            step: "due";
-        } | {
-            /** @enum {string} */
-            step: "offer";
-        } | {
-            /** @enum {string} */
-            step: "end";
-        } | {
-            /** @enum {string} */
-            step: "settle";
-        } | {
-            /** @enum {string} */
-            step: "release";
-        };
-        /**
-         * @description An action that release 0.2.0 had.
-         * @enum {string}
-         */
-        OrderActionName: "checkout" | "pay" | "report_payment" | "confirm_payment" | "reject_payment" | "ship" | "confirm_delivery" | "cancel";
         /**
          * @description Who acted on an order. `system` is Rushroom itself, such as after a chargeback.
          * @enum {string}
@@ -10218,7 +9723,11 @@ export interface components {
              */
             shipping_fee: number;
             state: components["schemas"]["OrderState"];
-            status: components["schemas"]["OrderStatus"];
+            /**
+             * @deprecated
+             * @description Use `state`. Only the previous release's page needs this field, and the next release removes it.
+             */
+            status: string;
             tax?: components["schemas"]["OrderTax"] | null;
             title: string;
             /** Format: int64 */
@@ -10311,7 +9820,6 @@ export interface components {
              */
             shipping_fee: number;
             state?: components["schemas"]["OrderState"];
-            status: components["schemas"]["OrderStatus"];
             /**
              * Format: int64
              * @description The price and the shipping fee.
@@ -10360,7 +9868,12 @@ export interface components {
             lot_number?: number | null;
             /** Format: int64 */
             shipping_fee: number;
-            status: components["schemas"]["OrderStatus"];
+            state: components["schemas"]["OrderState"];
+            /**
+             * @deprecated
+             * @description Use `state`. Only the previous release's page needs this field, and the next release removes it.
+             */
+            status: string;
             title: string;
             withdrawal_stage?: components["schemas"]["WithdrawalStage"] | null;
         };
@@ -10395,8 +9908,6 @@ export interface components {
         };
         /** @description An order with its combined lots and the caller's next steps. */
         OrderPage: components["schemas"]["OrderDetails"] & {
-            /** @description Those of `available_actions` that release 0.2.0 offered in this state. */
-            actions: components["schemas"]["OrderActionName"][];
             /**
              * Format: int64
              * @description The amount that one payment for the combined lots covers, including shipping. 0 once paid.
@@ -10416,6 +9927,11 @@ export interface components {
              *     that the lot showed.
              */
             return_address?: string | null;
+            /**
+             * Format: int64
+             * @description The number of bidders left for second-chance offers. For the seller and operators.
+             */
+            runners_up?: number | null;
             /** @description `false` if the seller is banned and must not be paid. */
             seller_active: boolean;
             seller_identity?: components["schemas"]["SaleIdentity"] | null;
@@ -10554,15 +10070,10 @@ export interface components {
          */
         OrderState: "awaiting_checkout" | "awaiting_payment" | "payment_reported" | "paid" | "shipped" | "delivered" | "canceled" | "refund_due" | "refunded" | "disputed";
         /**
-         * @description An order's progress, in the values of release 0.2.0. A refund counts as `canceled`, and a dispute changes nothing.
+         * @description An order's progress in a summary. A refund counts as `canceled`, and a dispute changes nothing.
          * @enum {string}
          */
         OrderStatus: "awaiting_checkout" | "awaiting_payment" | "payment_reported" | "paid" | "shipped" | "delivered" | "canceled";
-        /**
-         * @deprecated
-         * @description Use `OrderAction`.
-         */
-        OrderStep: components["schemas"]["OrderAction"];
         /** @description The tax on one lot's price and shipping fee, in minor units. */
         OrderTax: {
             /**
@@ -10657,11 +10168,6 @@ export interface components {
             auction: string;
             text: string;
         };
-        /**
-         * @deprecated
-         * @description Use `OwnChatRecord`.
-         */
-        OwnLine: components["schemas"]["OwnChatRecord"];
         /** @description A pre-bid that waits for its lot. */
         OwnPreBid: {
             /**
@@ -10839,11 +10345,6 @@ export interface components {
             /** @description The legal identities under which the lots were sold. There are several if the seller changed theirs in between. */
             seller_identities: components["schemas"]["SaleIdentity"][];
         };
-        /**
-         * @deprecated
-         * @description Use `ClipPart`.
-         */
-        PartBody: components["schemas"]["ClipPart"];
         /** @description The length of a pause. */
         PauseInput: {
             /**
@@ -11055,8 +10556,8 @@ export interface components {
              * @description Its position by score, from 1. `null` if it accepts no shards.
              */
             rank: number | null;
-            /** @description Its region. Absent from release 0.2.0. */
-            region?: string | null;
+            /** @description Its region. */
+            region: string;
             /**
              * Format: double
              * @description Its rendezvous hashing score; higher is better. `null` if it accepts no shards.
@@ -11087,8 +10588,8 @@ export interface components {
             goal: number[] | null;
             /** @description The region that leads the shard under the region policy. */
             home_region?: string | null;
-            /** @description The ignored overrides with their reasons, and other notes. Release 0.2.0 sends only `void`. */
-            notes?: string[] | null;
+            /** @description The ignored overrides with their reasons, and other notes. */
+            notes: string[];
             /** @description The shard's overrides, including ignored ones. */
             overrides: components["schemas"]["PlacementOverride"][];
             /**
@@ -11098,13 +10599,14 @@ export interface components {
             shard: number;
             /**
              * @deprecated
-             * @description Deprecated: use `notes`.
+             * @description Deprecated: use `notes`. A stateless node of release 0.6.0 requires it.
              */
             void: string[];
         };
         /** @description An operator's exception to the placement rules. */
         PlacementOverride: {
-            constraint?: components["schemas"]["PlacementConstraint"] | null;
+            /** @description What it requires. */
+            constraint: components["schemas"]["PlacementConstraint"];
             /**
              * Format: int64
              * @description The node to which the constraint applies.
@@ -11122,7 +10624,7 @@ export interface components {
              * @description When it expires, in Unix milliseconds.
              */
             until_ms: number;
-            /** @description Deprecated: use `constraint`. */
+            /** @description Deprecated: use `constraint`. The console and a stateless node of release 0.6.0 require it. */
             wish: components["schemas"]["PlacementConstraint"];
         };
         /** @description The data that only a decommissioning node has. */
@@ -11261,6 +10763,11 @@ export interface components {
              *     4 MiB, or without `exact_length`. Use `PATCH` in that case.
              */
             url?: string | null;
+        };
+        /** @description An order, as the previous release's page reads it. */
+        PreviousOrder: components["schemas"]["Order"] & {
+            /** @description `open` (unpaid), `held` (paid), `settled` (delivered) or `free` (ended). */
+            stage: string;
         };
         /** @description An RFC 9457 problem. */
         Problem: {
@@ -11415,15 +10922,8 @@ export interface components {
         };
         /** @description The push subscription of one session. */
         PushRequest: {
-            /** @description The session's refresh token, which identifies the browser. It is not consumed. */
+            /** @description The session's refresh token, which identifies the browser. It is not consumed. `key` is its deprecated name. */
             refresh_token: string;
-            to?: components["schemas"]["PushSubscription"] | null;
-        } | {
-            /**
-             * @deprecated
-             * @description Use `refresh_token`.
-             */
-            key: string;
             to?: components["schemas"]["PushSubscription"] | null;
         };
         /** @description A browser's `PushSubscription`. */
@@ -11437,11 +10937,6 @@ export interface components {
             /** @description The key from `GET /api/v1/push` that the subscription was created with. */
             server_key: string;
         };
-        /**
-         * @deprecated
-         * @description Use `PushRequest`.
-         */
-        PushWish: components["schemas"]["PushRequest"];
         /** @description A dispute that waits for a decision. */
         QueuedDispute: components["schemas"]["OrderDispute"] & {
             seller: string;
@@ -11736,16 +11231,8 @@ export interface components {
         RefreshRequest: {
             /** @description On logout, ends all of the user's sessions. */
             everywhere?: boolean;
-            /** @description The most recently issued refresh token. */
+            /** @description The most recently issued refresh token. `key` is its deprecated name. */
             refresh_token: string;
-        } | {
-            /** @description On logout, ends all of the user's sessions. */
-            everywhere?: boolean;
-            /**
-             * @deprecated
-             * @description Use `refresh_token`.
-             */
-            key: string;
         };
         /** @description The regions that lead the shards. Either `leader_region` is set, or `markets` is not empty. */
         RegionPolicy: {
@@ -12038,11 +11525,6 @@ export interface components {
             /** @description 64 hex digits. Salt and amount reproduce the commitment (`seal`) in the `open` event. */
             salt: string;
         };
-        /**
-         * @deprecated
-         * @description Use `Reserve`.
-         */
-        ReserveBody: components["schemas"]["Reserve"];
         /** @description A staff member's decision. */
         Resolution: {
             /**
@@ -12131,21 +11613,6 @@ export interface components {
             floor_ms: number;
         };
         /**
-         * @deprecated
-         * @description Use `Rush`.
-         */
-        RushBody: components["schemas"]["Rush"];
-        /**
-         * @deprecated
-         * @description Use `ChatRecord`.
-         */
-        Said: components["schemas"]["ChatRecord"];
-        /**
-         * @deprecated
-         * @description Use `ChatHistoryPage`.
-         */
-        SaidPage: components["schemas"]["ChatHistoryPage"];
-        /**
          * @description The public facts of a sale.
          *
          *     They are the same on every node and contain nothing private.
@@ -12197,11 +11664,7 @@ export interface components {
              */
             offer: number;
             seller: string;
-            /**
-             * @description `open` (awaiting payment), `held` (paid, awaiting delivery), `settled` or `free` (no buyer).
-             * @enum {string}
-             */
-            stage: "open" | "held" | "settled" | "free";
+            state: components["schemas"]["OrderState"];
             title: string;
             /** @description The current or last buyer. */
             to: string;
@@ -12588,7 +12051,7 @@ export interface components {
         /** @description A WebSocket frame sent by the server. */
         ServerFrame: {
             /** @description Optional client frames and fields that this edge supports. */
-            capabilities?: string[];
+            capabilities: string[];
             /** @description Whether this is a demo, whose nodes anyone may list. Absent from older releases. */
             demo?: boolean;
             /**
@@ -12596,16 +12059,13 @@ export interface components {
              *     URLs are then internal.
              */
             edges: string[];
-            /**
-             * @deprecated
-             * @description Use `capabilities`.
-             */
-            hears: string[];
             /** @description The base URL for `/hls/`, or empty for this edge's own. Absent from releases without HLS. */
             hls_base_url?: string;
             /** Format: int64 */
             node: number;
             region: string;
+            /** @description The edge's release, such as `0.7.0`. Absent before 0.7.0. */
+            release?: string;
             /** Format: double */
             s: number;
             /** @enum {string} */
@@ -12682,7 +12142,7 @@ export interface components {
             leader?: string | null;
             /**
              * Format: int64
-             * @description Minimum next bid. It has no second name here, because this frame is fanned out after bids.
+             * @description Minimum next bid.
              */
             least: number;
             /** Format: int64 */
@@ -12882,9 +12342,9 @@ export interface components {
              * @deprecated
              * @description Use `refresh_token`.
              */
-            key: string;
+            key?: string;
             /** @description Single-use refresh token, which guests lack. Keep it secret: regular use extends the session indefinitely. */
-            refresh_token?: string;
+            refresh_token: string;
             /** @description Bearer token. Never log it. */
             token: string;
             /** @description The signed-in user. */
@@ -12941,13 +12401,10 @@ export interface components {
         };
         /** @description The nodes that hold a shard. */
         ShardPlacement: {
-            /**
-             * @description `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`. Absent
-             *     from releases up to 0.5.0.
-             */
-            availability?: string | null;
-            /** @description Whether its leader reaches a quorum of open, confirmed voters. Absent from releases up to 0.5.0. */
-            can_commit?: boolean | null;
+            /** @description `available`, or why it cannot commit: `no_leader`, `unconfirmed`, `no_quorum`, `restoring` or `upgrading`. */
+            availability: string;
+            /** @description Whether its leader reaches a quorum of open, confirmed voters. */
+            can_commit: boolean;
             /** @description The target nodes, until the shard has reached them. */
             goal: number[] | null;
             /** @description The region that leads it under the region policy. */
@@ -12962,8 +12419,8 @@ export interface components {
              * @description The leader. `null` unless the shard can commit.
              */
             leader: number | null;
-            /** @description The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0. */
-            offline?: number[] | null;
+            /** @description The nodes whose replica is unreachable, closed or unconfirmed. */
+            offline: number[];
             /** @description The Raft ids of those replicas, in the same order. */
             replica_ids: number[];
             /** @description The nodes that hold a replica. */
@@ -12977,11 +12434,6 @@ export interface components {
             dry_run?: boolean;
             /** @description The reason for discarding the other replicas. */
             force?: string | null;
-            /**
-             * @deprecated
-             * @description Use `drop_unreadable`.
-             */
-            give_up_unreadable?: boolean;
         };
         /** @description A shard's Raft group and clock. */
         ShardStatus: {
@@ -12996,10 +12448,10 @@ export interface components {
              */
             auctions_live: number;
             /** @description Up to 64 auctions whose command queue lagged at a recent leader change, as the responding node's replica saw. */
-            backlog?: components["schemas"]["EpochBacklog"][];
+            backlog: components["schemas"]["EpochBacklog"][];
             /**
              * @deprecated
-             * @description Deprecated: use `backlog`.
+             * @description Deprecated: use `backlog`. A stateless node of release 0.6.0 requires it.
              */
             behind: components["schemas"]["EpochBacklog"][];
             /**
@@ -13024,8 +12476,8 @@ export interface components {
              * @description The current shard time, if it is known.
              */
             now: number | null;
-            /** @description The nodes whose replica is unreachable, closed or unconfirmed. Absent from releases up to 0.5.0. */
-            offline?: number[] | null;
+            /** @description The nodes whose replica is unreachable, closed or unconfirmed. */
+            offline: number[];
             /** @description The nodes that hold a replica. */
             replicas: number[];
             /** @description The Raft role of the responding node's replica, if it has one. */
@@ -13282,11 +12734,6 @@ export interface components {
             /** @description Live shows, then upcoming ones by start time. */
             shows: components["schemas"]["ShowCard"][];
         };
-        /**
-         * @deprecated
-         * @description Use `MutedUser`.
-         */
-        Silenced: components["schemas"]["MutedUser"];
         /** @description A category of shows. */
         SiteCategory: {
             /** @description What shows refer to. Keep it when you rename the category. */
@@ -13587,21 +13034,6 @@ export interface components {
              */
             window_ms: number;
         };
-        /**
-         * @deprecated
-         * @description Use `SoftClose`.
-         */
-        SoftCloseBody: components["schemas"]["SoftClose"];
-        /**
-         * @deprecated
-         * @description Use `SaleRecord`.
-         */
-        Sold: components["schemas"]["SaleRecord"];
-        /**
-         * @deprecated
-         * @description Use `SalePage`.
-         */
-        SoldPage: components["schemas"]["SalePage"];
         /** @description A seller's payout account, as staff see it. */
         StaffPayoutAccount: {
             /** @description The provider's id of the account. */
@@ -13814,11 +13246,6 @@ export interface components {
              */
             viewers: number;
         };
-        /**
-         * @deprecated
-         * @description Use `StreamLocation`.
-         */
-        StreamBody: components["schemas"]["StreamLocation"];
         /** @description The URL and credential for publishing. */
         StreamKey: {
             /**
@@ -14027,16 +13454,6 @@ export interface components {
             until_ms?: number | null;
             wait: components["schemas"]["PayoutWait"];
         };
-        /**
-         * @deprecated
-         * @description Use `PresignedUrl`.
-         */
-        UploadDoor: components["schemas"]["PresignedUrl"];
-        /**
-         * @deprecated
-         * @description Use `ChunkRequest`.
-         */
-        UploadPiece: components["schemas"]["ChunkRequest"];
         /** @description A signed-in user. */
         User: {
             /** @description User id, as used for `actor` and `leader` in events. */
@@ -14108,15 +13525,9 @@ export interface components {
             leader?: string | null;
             /**
              * Format: int64
-             * @deprecated
-             * @description Use `min_next_bid`.
-             */
-            least: number;
-            /**
-             * Format: int64
              * @description Minimum next bid at that version.
              */
-            min_next_bid?: number;
+            min_next_bid: number;
             /** @description Whether the command was accepted. */
             ok: boolean;
             /**
@@ -17369,135 +16780,6 @@ export interface operations {
             };
         };
     };
-    getAdminPeople: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Account"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    putAdminPeople: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: {
-            content: {
-                "application/json": components["schemas"]["AdminAccountChange"];
-            };
-        };
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Account"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     getAdminQueues: {
         parameters: {
             query?: never;
@@ -18396,58 +17678,6 @@ export interface operations {
         };
     };
     getAdminShardBackup: {
-        parameters: {
-            query?: {
-                dry_run?: boolean;
-            };
-            header?: never;
-            path: {
-                id: number;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["BackupMetadata"];
-                    "application/octet-stream": string;
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["RejectedRequest"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    getAdminShardImage: {
         parameters: {
             query?: {
                 dry_run?: boolean;
@@ -21337,142 +20567,6 @@ export interface operations {
             };
         };
     };
-    getAdminWork: {
-        parameters: {
-            query?: {
-                /** @description At most 100. */
-                limit?: number;
-                /** @description The previous page's `next`. */
-                cursor?: string;
-            };
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["JobPage"];
-                };
-            };
-            /** @description Bad Request */
-            400: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Service Unavailable */
-            503: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    postAdminWorkRetry: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-                good: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description No Content */
-            204: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     getAuctions: {
         parameters: {
             query?: {
@@ -22338,87 +21432,6 @@ export interface operations {
             };
         };
     };
-    getAuctionChatDeeds: {
-        parameters: {
-            query?: {
-                /** @description At most 100. */
-                limit?: number;
-                /** @description The previous page's `next`. */
-                cursor?: string;
-            };
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["ModerationPage"];
-                };
-            };
-            /** @description Bad Request */
-            400: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Service Unavailable */
-            503: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     getAuctionChatHistory: {
         parameters: {
             query?: {
@@ -22707,159 +21720,6 @@ export interface operations {
             };
             /** @description Service Unavailable */
             503: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    getAuctionChatOrders: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["ChatSettings"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    postAuctionChatOrders: {
-        parameters: {
-            query?: {
-                /** @description The `at_ms` of the message to delete or pin. Needed unless it is among the chat's last 1,000. */
-                at_ms?: number;
-            };
-            header?: {
-                /** @description Requests with the same key are applied at most once. */
-                "Idempotency-Key"?: string;
-            };
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody: {
-            content: {
-                "application/json": components["schemas"]["ModerationAction"];
-            };
-        };
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["ChatSettings"];
-                };
-            };
-            /** @description Bad Request */
-            400: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Too Many Requests */
-            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -23205,271 +22065,6 @@ export interface operations {
             };
         };
     };
-    getAuctionGoods: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Gallery"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    putAuctionGoods: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody: {
-            content: {
-                "application/json": components["schemas"]["GalleryOrder"];
-            };
-        };
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Gallery"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    postAuctionGoods: {
-        parameters: {
-            query?: never;
-            header: {
-                "upload-length": number;
-                "upload-metadata"?: string;
-            };
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description Created */
-            201: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Bad Request */
-            400: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Payload Too Large */
-            413: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    deleteAuctionGood: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-                good: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Gallery"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     getAuctionMedia: {
         parameters: {
             query?: never;
@@ -23752,7 +22347,7 @@ export interface operations {
                     [name: string]: unknown;
                 };
                 content: {
-                    "application/json": components["schemas"]["Order"];
+                    "application/json": components["schemas"]["PreviousOrder"];
                 };
             };
             /** @description Unauthorized */
@@ -23766,95 +22361,6 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    postAuctionOrder: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody: {
-            content: {
-                "application/json": components["schemas"]["OrderAction"];
-            };
-        };
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Order"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Payment Required */
-            402: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -31618,55 +30124,6 @@ export interface operations {
             };
         };
     };
-    getPeople: {
-        parameters: {
-            query: {
-                id: string;
-            };
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["Names"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Too Many Requests */
-            429: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     getProblems: {
         parameters: {
             query?: never;
@@ -35303,71 +33760,6 @@ export interface operations {
             };
         };
     };
-    postUploadDoor: {
-        parameters: {
-            query?: {
-                /** @description The client sends exactly the response's `length`. Any other client gets no URL, which could not limit its chunk. */
-                exact_length?: boolean;
-            };
-            header?: never;
-            path: {
-                upload: string;
-            };
-            cookie?: never;
-        };
-        requestBody: {
-            content: {
-                "application/json": components["schemas"]["ChunkRequest"];
-            };
-        };
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": components["schemas"]["PresignedUrl"];
-                };
-            };
-            /** @description Unauthorized */
-            401: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Unprocessable Entity */
-            422: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
     postUploadPresign: {
         parameters: {
             query?: {
@@ -35647,212 +34039,6 @@ export interface operations {
             };
             /** @description Too Many Requests */
             429: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    getGoodCover: {
-        parameters: {
-            query?: {
-                /** @description `jpg` selects JPEG. Otherwise `Accept` decides. */
-                format?: string;
-            };
-            header?: never;
-            path: {
-                id: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description No Content */
-            204: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Found */
-            302: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Conflict */
-            409: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    getGoodUntil: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-                good: string;
-                seal: string;
-                file: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "image/webp": string;
-                };
-            };
-            /** @description Partial Content */
-            206: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Not Modified */
-            304: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Range Not Satisfiable */
-            416: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Any other error, identified by `code`. */
-            default: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-        };
-    };
-    getGood: {
-        parameters: {
-            query?: never;
-            header?: never;
-            path: {
-                id: string;
-                good: string;
-                file: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            /** @description OK */
-            200: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "image/webp": string;
-                };
-            };
-            /** @description Partial Content */
-            206: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Not Modified */
-            304: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content?: never;
-            };
-            /** @description Forbidden */
-            403: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Not Found */
-            404: {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/problem+json": components["schemas"]["Problem"];
-                };
-            };
-            /** @description Range Not Satisfiable */
-            416: {
                 headers: {
                     [name: string]: unknown;
                 };
