@@ -43,6 +43,7 @@ class ReleasedCommerce(SiteCase):
                     self.assert_queued_mail_is_sent(site)
 
             with site.running_at(MONTHS_LATER_S):
+                self.assert_webhooks_arrived(site, receiver)
                 self.assert_deadlines_passed(site)
                 # Only now, because its stored job runs once a day.
                 self.assert_dispute_continues(site)
@@ -61,7 +62,7 @@ class ReleasedCommerce(SiteCase):
         fixture = Fixture.load(path)
         with self.restored(fixture, "continuous-backup") as (site, receiver):
             unchanged = [each for each in upgrade.expected(fixture) if not changes_in_restore(each)]
-            unchanged = [upgrade.with_shorter_reserve(each, days=37) for each in unchanged]
+            unchanged = [upgrade.with_reserve(each, days=37) for each in unchanged]
             self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)

@@ -61,6 +61,7 @@ class ReleasedEarnings(SiteCase):
                 continuation.Marketplace(fixture, site.node.http).moderated_auction(PREFIX)
 
             with site.running_at(MONTHS_LATER_S):
+                self.assert_webhooks_arrived(site, receiver)
                 self.assert_deadlines_passed(site)
                 self.assert_batches_match_stripe(site)
                 self.assert_consistent(site)
@@ -73,9 +74,7 @@ class ReleasedEarnings(SiteCase):
         self.assertIn("rushroom-backup/6", formats)
         with self.restored(fixture, "earnings-backup") as (site, receiver):
             stored = [each for each in upgrade.expected(fixture) if each.source in ("shard", "files")]
-            unchanged = [
-                upgrade.with_shorter_reserve(each, days=38) for each in stored if not changes_in_restore(site, each)
-            ]
+            unchanged = [upgrade.with_reserve(each, days=38) for each in stored if not changes_in_restore(site, each)]
             self.assertEqual(check(unchanged, site.node.http, site.manifest.tokens), [])
             self.assert_webhooks_arrived(site, receiver)
             self.assert_interrupted_orders_finish(site)

@@ -18,6 +18,11 @@ from test_stored_data import ONE_AT_A_TIME
 OPEN_LOT = "lot-3"
 
 
+def lasting_reads(fixture):
+    """A sold lot's chat settings end when it moves to cold storage. Its chat log remains."""
+    return [each for each in fixture.exchanges if each.path != "/api/v1/auctions/lot-2/chat/moderation"]
+
+
 @ONE_AT_A_TIME
 class ReleasedNodes(StoredDataCase):
     @for_each(fixture_paths("media"))
@@ -25,7 +30,7 @@ class ReleasedNodes(StoredDataCase):
         fixture = Fixture.load(path)
         with fixture.cluster(self.scratch()) as cluster:
             for node in cluster.nodes:
-                exchanges = served_by(node.id, fixture.exchanges)
+                exchanges = served_by(node.id, lasting_reads(fixture))
                 self.assertEqual(check(exchanges, node.http, fixture.manifest.tokens), [], node.log_tail())
                 # A rebuild from the shards would hide lists that this build cannot read.
                 self.assertEqual([damage_count(node, kind, "found") for kind in ("archive", "chat_log")], [0, 0])
@@ -78,5 +83,5 @@ class ReleasedBackups(StoredDataCase):
             restore = ("restore", "--all", "--allow-running-source", "test", "--from", *source)
             report = json.loads(self.succeeds("admin", "--node", node.grpc, "--json", *restore))
             self.assertEqual((report["consistent"], report["failed"]), (True, []))
-            in_backup = [each for each in fixture.exchanges if each.source in ("shard", "files")]
+            in_backup = [each for each in lasting_reads(fixture) if each.source in ("shard", "files")]
             self.assertEqual(check(in_backup, node.http, fixture.manifest.tokens), [], node.log_tail())

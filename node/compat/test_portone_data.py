@@ -36,6 +36,7 @@ class ReleasedPortOne(SiteCase):
                 self.assert_next_file_has_only(site, "unexported")
 
             with site.running_at(MONTHS_LATER_S):
+                self.assert_webhooks_arrived(site, receiver)
                 self.assert_money_moved(site, "stray", TOTAL, [TOTAL])
                 # Only now, because its stored job runs once a day.
                 self.assert_chargeback_is_won(site)

@@ -7,6 +7,16 @@ import re
 
 # The patterns of the findings, by snapshot.
 BREAKS = {
+    "openapi": [
+        # The second view of an order, whose stage `held` could mean unpaid.
+        r"POST /api/v1/auctions/\{id\}/order: removed",
+        r"schema (OrderAction|OrderActionName): removed",
+        r"schema (Order|MyAuction\.order|SaleRecord)\.stage: removed",
+        r"schema (OrderPage\.actions|OrderEventData\.status): removed",
+        # Only the gateway of release 0.3.0 needed it. A request may still have it.
+        r"schema GatewayRequest\.ip: removed",
+    ],
+    "routes": [r"POST /api/v1/auctions/\{id\}/order: not mounted"],
     "sources": [
         # No page of the manual named this benchmark. Its variable remains as that of the key `archive.url`.
         "make target bench-archive: removed",

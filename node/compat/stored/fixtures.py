@@ -131,10 +131,7 @@ class Fixture:
         plain, compressed = path.with_suffix(".jsonl"), path.with_suffix(".jsonl.xz")
         text = plain.read_bytes() if plain.exists() else lzma.decompress(compressed.read_bytes())
         head, *rest = map(json.loads, text.splitlines())
-        manifest = Manifest(**head)
-        undelivered = {key: renamed.translate_webhook(event) for key, event in manifest.undelivered.items()}
-        exchanges = [renamed.translate_exchange(Exchange(**line)) for line in rest]
-        return cls(path, dataclasses.replace(manifest, undelivered=undelivered), exchanges)
+        return cls(path, Manifest(**head), [renamed.translate_exchange(Exchange(**line)) for line in rest])
 
     def save(self, cluster_directory: Path) -> None:
         lines = [dataclasses.asdict(self.manifest), *map(dataclasses.asdict, self.exchanges)]

@@ -2,6 +2,7 @@
 
 Fixtures are never edited, so `Fixture.load` translates them. Each recorded value is compared under its current name.
 Where an old field was coarser than its successor, the successor may have any value that the old one stood for.
+Webhooks need no translation, because a queued body is sent as it was stored.
 """
 
 import dataclasses
@@ -62,14 +63,6 @@ def translate_exchange(exchange: Exchange) -> Exchange:
     # The recorders of these routes uploaded everything to the first node.
     node = 1 if "/goods" in exchange.path else exchange.node
     return dataclasses.replace(exchange, path=path, value=value, node=node)
-
-
-def translate_webhook(event: Json) -> Json:
-    """A body that has a `state` was stored whole, and is sent as it is. The others are rendered on delivery."""
-    data = event["data"]
-    if "status" not in data or "state" in data:
-        return event
-    return event | {"data": _renamed(data, {"status": "state"})}
 
 
 def _translate(value: Any, path: str) -> Any:

@@ -39,6 +39,7 @@ class Site:
         self.portone = portone.Controls(portone.PROVIDER.url)
         self.jobs = [Job(**fields) for fields in self.manifest.jobs]
         self.succeeded_types: set[str] = set()
+        self.pending_webhooks = dict(self.manifest.undelivered)
         # `None` while the provider is down.
         self.stand_in: StandIn | None = None
 
@@ -142,19 +143,22 @@ class SiteCase(StoredDataCase):
     ) -> Iterator[tuple[Site, webhooks.Receiver]]:
         """Compares the recorded responses while the provider is down, so that no order changes, and stops the node.
 
-        The body runs with the provider up. By its end, a job of each stored type must have succeeded.
+        The body runs with the provider up. By its end, a job of each stored type must have succeeded, and it must have
+        checked every stored webhook.
         """
         site = Site(fixture, fixture.cluster(self.scratch()))
         self.succeeds("wal", "verify", site.node.data)
         with webhooks.Receiver() as receiver:
             site.set_clock(SOON_S)
             with site.cluster:
-                self.assertEqual(check(upgrade.expected(fixture), site.node.http, site.manifest.tokens), [])
+                expected = upgrade.while_provider_is_down(fixture)
+                self.assertEqual(check(expected, site.node.http, site.manifest.tokens), [])
                 while_down(site)
                 site.note_succeeded_types()
             with self.provider_up(site):
                 yield site, receiver
         self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
+        self.assertEqual(site.pending_webhooks, {})
 
     def encrypted_backup(self, fixture: Fixture, name: str) -> tuple[Path, tuple[str | Path, ...]]:
         """Returns the backup's directory, and the arguments that name its key."""
@@ -185,7 +189,10 @@ class SiteCase(StoredDataCase):
                 yield site, receiver
 
     def assert_webhooks_arrived(self, site: Site, receiver: webhooks.Receiver) -> None:
-        pending = site.manifest.undelivered
+        """Checks the stored webhooks that are due, and that no earlier call has checked."""
+        now_ms = site.cluster.now_s() * 1000
+        later = {job.name.rpartition("/")[2] for job in site.jobs if job.due_ms > now_ms}
+        pending = {key: site.pending_webhooks.pop(key) for key in site.pending_webhooks.keys() - later}
         wait_for("webhooks", lambda: pending.keys() <= {delivery.id for delivery in receiver.received})
         # The jobs cause new events too.
         deliveries = [delivery for delivery in receiver.received if delivery.id in pending]

@@ -8,13 +8,22 @@ from stored.exchange import Exchange, ReviewCount
 from stored.fixtures import Fixture
 from stored.marketplace import SHIPPING_FEE
 
+DEFAULT_RESERVE_DAYS = 90
+
 
 def expected(fixture: Fixture) -> list[Exchange]:
     """Returns every recorded exchange, with the response that this build must return."""
     return [_upgraded(fixture, exchange) for exchange in fixture.exchanges]
 
 
-def with_shorter_reserve(exchange: Exchange, days: int) -> Exchange:
+def while_provider_is_down(fixture: Fixture) -> list[Exchange]:
+    """Since 0.6.0, the node that recorded `earnings` had read its Stripe account, which a restarted one has not."""
+    if fixture.path.name != "earnings" or fixture.predates("0.6.0"):
+        return expected(fixture)
+    return [with_reserve(exchange, DEFAULT_RESERVE_DAYS) for exchange in expected(fixture)]
+
+
+def with_reserve(exchange: Exchange, days: int) -> Exchange:
     """A node that has read its Stripe account fits the reserve of new lots into the country's holding period."""
     if not exchange.path.startswith("/api/v1/balance") or not exchange.value.get("payout_schedule"):
         return exchange
@@ -26,18 +35,25 @@ def _upgraded(fixture: Fixture, exchange: Exchange) -> Exchange:
     if not isinstance(exchange.value, dict):
         return exchange
     changes = _with_new_action(exchange) if fixture.predates("0.7.0") else {}
+    # Each `commerce` fixture has inherited the count that release 0.5.0 stored.
+    if fixture.predates("0.6.0") or fixture.path.name == "commerce":
+        changes |= _with_waiting_money_counted(exchange)
     if fixture.predates("0.6.0"):
-        changes |= _with_waiting_money(fixture, exchange)
+        changes |= _waiting_money_first(fixture, exchange)
     for version, changes_at in ((6, _at_version_6), (7, _at_version_7), (8, _at_version_8)):
         if not fixture.manifest.has_version(version):
             changes |= changes_at(fixture, exchange)
     return dataclasses.replace(exchange, value=exchange.value | changes)
 
 
-def _with_waiting_money(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
-    """After the limits that need a review, the list has the sellers whose money waits for a person."""
+def _with_waiting_money_counted(exchange: Exchange) -> dict[str, Any]:
     if exchange.path == "/api/v1/admin/queues" and "exposures" in exchange.value:
         return {"exposures": ReviewCount(exchange.value["exposures"])}
+    return {}
+
+
+def _waiting_money_first(fixture: Fixture, exchange: Exchange) -> dict[str, Any]:
+    """After the limits that need a review, the list has the sellers whose money waits for a person."""
     if exchange.path != "/api/v1/admin/exposures":
         return {}
     roles = ("seller", "trader", "held", "waiting", "reversed")
@@ -53,6 +69,9 @@ def _with_new_action(exchange: Exchange) -> dict[str, Any]:
     if not isinstance(actions, list) or order["role"] == "buyer":
         return {}
     if order["state"] not in ("awaiting_checkout", "awaiting_payment", "payment_reported"):
+        return {}
+    # An order that waits for the review of an earlier charge has no deadline to move.
+    if order.get("payment_hold") == "earlier_charge":
         return {}
     position = actions.index("offer") if "offer" in actions else len(actions)
     return {"available_actions": [*actions[:position], "set_deadline", *actions[position:]]}
