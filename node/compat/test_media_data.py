@@ -43,9 +43,9 @@ class ReleasedNodes(StoredDataCase):
 
         added = seller.upload(OPEN_LOT, png(32))
         self.assertEqual(seller.get(gallery)["items"], [*photos, added])
-        chat.post(winner, OPEN_LOT, "later", "Is it still available?")
+        text = chat.post(winner, OPEN_LOT, "later", "Is it still available?")["text"]
         wait_for("the new message", lambda: len(seller.get(history)["items"]) > len(messages))
-        self.assertEqual([each for each in seller.get(history)["items"] if each["id"] != "later"], messages)
+        self.assertEqual([each for each in seller.get(history)["items"] if each["text"] != text], messages)
 
 
 class ReleasedBackups(StoredDataCase):

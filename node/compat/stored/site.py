@@ -24,6 +24,7 @@ from stored.testing import StoredDataCase
 # due, and so are the retries and polls. At the third, every deadline and retention period has passed.
 SOON_S, LATER_S, MONTHS_LATER_S = 60, 1_200, 200 * 86_400
 BACKOFF_S = 120
+OVERDUE_S = 5
 PROVIDERS = {"stripe": stripe.PROVIDER, "portone": portone.PROVIDER}
 
 
@@ -157,7 +158,10 @@ class SiteCase(StoredDataCase):
                 site.note_succeeded_types()
             with self.provider_up(site):
                 yield site, receiver
-        self.assertEqual({job.type for job in site.jobs} - site.succeeded_types, set())
+        # The recorder lists the jobs some seconds before it kills the node. One that was overdue by then has run.
+        finished_by_ms = ((fixture.manifest.stopped_at_s or 0) - OVERDUE_S) * 1000
+        stored_types = {job.type for job in site.jobs if job.failures or job.due_ms > finished_by_ms}
+        self.assertEqual(stored_types - site.succeeded_types, set())
         self.assertEqual(site.pending_webhooks, {})
 
     def encrypted_backup(self, fixture: Fixture, name: str) -> tuple[Path, tuple[str | Path, ...]]:
