@@ -44,8 +44,7 @@ async function startLoad(node, defer, load) {
   const auctions = await Promise.all(
     Array.from({ length: streams }, () => startEncoderAuction(node, crypto.randomUUID())),
   );
-  for (const auction of auctions)
-    sendClip(encoders.signal, clip, auction[protocol].replace(/:\d+/, `:${PORT}`));
+  for (const auction of auctions) sendClip(encoders.signal, clip, auction[protocol].replace(/:\d+/, `:${PORT}`));
   await Promise.all(auctions.map((auction) => untilLive(node, auction)));
   return { gateway, auctions, hasLowLayer, isTranscoded: clip === bFrameClip };
 }

@@ -22,6 +22,7 @@ const node = (id: number, region: string, more: Partial<NodeView> = {}): NodeVie
 const shard = (id: number, leader: number | null, home_region: string | null): Shard => ({
   id,
   leader,
+  offline: [],
   home_region,
   replicas: [],
   goal: null,
