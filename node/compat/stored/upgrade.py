@@ -6,6 +6,7 @@ from typing import Any
 from stored.commerce import PREFIX, lot
 from stored.exchange import Exchange, ReviewCount
 from stored.fixtures import Fixture
+from stored.inherited import ON_HOLD
 from stored.marketplace import SHIPPING_FEE
 
 DEFAULT_RESERVE_DAYS = 90
@@ -71,7 +72,7 @@ def _with_new_action(exchange: Exchange) -> dict[str, Any]:
     if order["state"] not in ("awaiting_checkout", "awaiting_payment", "payment_reported"):
         return {}
     # An order that waits for the review of an earlier charge has no deadline to move.
-    if order.get("payment_hold") == "earlier_charge":
+    if order["auction"] == lot(ON_HOLD):
         return {}
     position = actions.index("offer") if "offer" in actions else len(actions)
     return {"available_actions": [*actions[:position], "set_deadline", *actions[position:]]}
