@@ -1,7 +1,7 @@
 //! Translates the node's configuration into the options of each component.
 
 use crate::limits::Limits;
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use placement::NodeId;
 use placement::roster::Roles;
 use raft_store::Connector;
@@ -207,10 +207,7 @@ pub fn order_options(config: &Config) -> router::OrderOptions {
 /// The `mail` settings, if e-mail is configured.
 pub fn mail_options(config: &Config) -> Result<Option<router::MailOptions>> {
     let given = |path: &str| (!path.is_empty()).then(|| std::path::PathBuf::from(path));
-    let ca_certificates = given(&config.mail_smtp_ca).map(|path| read_certificates(&path));
-    let ca_certificates = ca_certificates
-        .transpose()
-        .map_err(|error| anyhow::anyhow!("mail.smtp_ca: {}: {error}", config.mail_smtp_ca))?;
+    let ca_certificates = config.smtp_ca_certificates().context("reading mail.smtp_ca")?;
     Ok(config.sends_mail().then(|| router::MailOptions {
         from: config.mail_from.clone(),
         delay_ms: config.mail_delay_s * 1_000,
@@ -218,14 +215,9 @@ pub fn mail_options(config: &Config) -> Result<Option<router::MailOptions>> {
         host: config.mail_smtp_host.clone(),
         port: config.mail_smtp_port,
         tls: config.mail_smtp_tls,
-        ca_certificates: ca_certificates.unwrap_or_default(),
+        ca_certificates,
         login: smtp_login(config),
     }))
-}
-
-fn read_certificates(path: &std::path::Path) -> Result<Vec<Vec<u8>>> {
-    let certificates = pem_file::certificates(&std::fs::read(path)?)?;
-    Ok(certificates.iter().map(|der| der.to_vec()).collect())
 }
 
 pub(super) fn smtp_login(config: &Config) -> router::SmtpLogin {

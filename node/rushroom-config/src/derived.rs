@@ -1,6 +1,7 @@
 //! Values that follow from the keys: the node's certificate files, stores and membership entries.
 
 use crate::Config;
+use anyhow::Context as _;
 use placement::{Node, NodeId, roster::Member};
 use rushroom_storage::backup::{BackupError, BackupLocation};
 use rushroom_storage::s3::S3Settings;
@@ -29,6 +30,17 @@ impl Config {
         let tls = Tls::open_pair(self.tls_ca.clone().into(), self.tls_files(), Some(self.node_id))?;
         tls.check_roles(self.node_roles.shard)?;
         Ok(Some(tls))
+    }
+
+    /// The certificates of `mail.smtp_ca` in DER, if it is set.
+    pub fn smtp_ca_certificates(&self) -> anyhow::Result<Vec<Vec<u8>>> {
+        let path = &self.mail_smtp_ca;
+        if path.is_empty() {
+            return Ok(Vec::new());
+        }
+        let file = std::fs::read(path).with_context(|| path.clone())?;
+        let certificates = pem_file::certificates(&file).with_context(|| path.clone())?;
+        Ok(certificates.iter().map(|der| der.to_vec()).collect())
     }
 
     pub fn tls_files(&self) -> PairFiles {

@@ -9,11 +9,12 @@ use tracing_subscriber::EnvFilter;
 
 type Check = fn(&Config) -> Result<()>;
 
-const CHECKS: [(&str, Check); 8] = [
+const CHECKS: [(&str, Check); 9] = [
     ("node.dir", data_directory),
     ("http.tls_cert", https_certificate),
     ("gateway.tls_cert", rtmps_certificate),
     ("tls.cert", certificates),
+    ("mail.smtp_ca", |config| config.smtp_ca_certificates().map(drop)),
     ("items.store", item_store),
     ("archive.url", archive),
     ("redis.url", redis),

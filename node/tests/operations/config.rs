@@ -45,9 +45,10 @@ fn documented_variables_that_are_not_settings_are_accepted() {
 #[test]
 fn config_check_fails_on_what_would_stop_the_node() {
     let tls = ["tls.ca=absent.crt", "tls.cert=absent.crt", "tls.key=absent.key"];
-    let table: [(&[&str], &str); 6] = [
+    let table: [(&[&str], &str); 7] = [
         (&tls, "[tls_file] absent.crt"),
         (&["node.dir=Cargo.toml"], "is not a directory"),
+        (&["mail.smtp_ca=Cargo.toml"], "contains no certificate"),
         (&["items.store=/srv/items"], "file:///"),
         (&["archive.url=127.0.0.1"], "cql://"),
         (&["redis.url=127.0.0.1"], "redis://"),

@@ -60,17 +60,29 @@ pub fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, PemError> {
 }
 
 fn blocks(file: &[u8]) -> Result<Vec<Pem>, PemError> {
-    // PEM is ASCII, so without its zero bytes, the UTF-16 that PowerShell writes or appends is the same text.
-    let text = String::from_utf8_lossy(file).replace('\0', "");
-    let text: String = text
-        .split_inclusive('\n')
-        .filter(|line| !line.starts_with('#'))
-        .collect();
+    let text = significant_text(file);
     let blocks = pem::parse_many(&text).map_err(|_| PemError::Damaged)?;
     if MARKERS.iter().any(|marker| text.matches(marker).count() > blocks.len()) {
         return Err(PemError::Damaged);
     }
     Ok(blocks)
+}
+
+/// The file's printable ASCII, without comments and blank lines. PEM needs nothing else, so this also drops byte order
+/// marks and the zero bytes of the UTF-16 that PowerShell writes or appends.
+fn significant_text(file: &[u8]) -> String {
+    let mut text = String::new();
+    for line in file.split(|byte| matches!(byte, b'\n' | b'\r')) {
+        let printable = line.iter().filter(|byte| matches!(byte, b' '..=b'~'));
+        let line: String = printable.copied().map(char::from).collect();
+        let line = line.trim();
+        if !line.is_empty() && !line.starts_with('#') {
+            text += line;
+            // A blank line must end the headers of an encrypted key.
+            text += if line.starts_with("DEK-Info:") { "\n\n" } else { "\n" };
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -93,6 +105,8 @@ mod tests {
             ("no final newline", |pem| pem.trim_end().into()),
             ("CRLF", |pem| pem.replace('\n', "\r\n").into()),
             ("CR", |pem| pem.replace('\n', "\r").into()),
+            ("double-spaced", |pem| pem.replace('\n', "\n\n").into()),
+            ("zero-width spaces", |pem| pem.replace('\n', "\u{200b}\n").into()),
             ("one line", |pem| pem.replace('\n', " ").into()),
             ("no separators", |pem| pem.replace('\n', "").into()),
             ("indented", |pem| format!("  {}", pem.replace('\n', " \n\t")).into()),
@@ -122,8 +136,17 @@ mod tests {
             .lines()
             .map(|line| format!("# {line}\n"))
             .collect();
-        let file = disabled.concat() + &pem("CERTIFICATE", 2);
-        assert_eq!(certificates(file.as_bytes()), Ok(vec![vec![2; 70].into()]));
+        let text = disabled.concat() + &pem("CERTIFICATE", 2);
+        let files = [
+            text.clone().into_bytes(),
+            format!("\u{feff}{text}").into_bytes(),
+            text.replace('#', "  #").into_bytes(),
+            text.replace('\n', "\r").into_bytes(),
+            utf16(&text, u16::to_le_bytes),
+        ];
+        for file in files {
+            assert_eq!(certificates(&file), Ok(vec![vec![2; 70].into()]));
+        }
     }
 
     #[test]
