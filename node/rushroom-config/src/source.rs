@@ -51,6 +51,11 @@ pub struct TomlFile {
     errors: Vec<ConfigError>,
 }
 
+/// Whether a character is an invisible space or a typographic quote, as copying from a web page brings them.
+fn is_paste_artifact(c: &char) -> bool {
+    !c.is_ascii() && c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}' | '\u{2018}'..='\u{201f}')
+}
+
 impl TomlFile {
     /// Parses `text`, using `name` in error messages. A file with a syntax error sets no values.
     pub fn parse(name: &str, text: &str) -> TomlFile {
@@ -63,11 +68,7 @@ impl TomlFile {
         for error in errors {
             // The error's own text would quote the line, which may hold a secret.
             let (offset, mut message) = (error.span().map_or(0, |s| s.start), error.message().to_owned());
-            if let Some(c) = lines
-                .line(offset)
-                .chars()
-                .find(|c| !c.is_ascii() && !c.is_alphanumeric())
-            {
+            if let Some(c) = lines.line(offset).chars().find(is_paste_artifact) {
                 message += &format!(" (the line has the character U+{:04X})", u32::from(c));
             }
             file.errors
@@ -267,6 +268,13 @@ mod tests {
             let is_named = |error: &ConfigError| error.origin == origin && error.message.contains(cause);
             assert!(errors.iter().any(is_named), "{text:?}: {errors:?}");
         }
+    }
+
+    #[test]
+    fn no_other_character_of_a_value_is_named() {
+        let errors = TomlFile::parse("file", "[cluster]\nsecret = \"비밀번호★\n").errors;
+        assert!(!errors.is_empty());
+        assert!(errors.iter().all(|error| !error.message.contains("U+")), "{errors:?}");
     }
 
     #[test]
