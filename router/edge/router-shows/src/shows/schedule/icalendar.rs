@@ -1,7 +1,7 @@
 //! Writes a show as an iCalendar object (RFC 5545). No I/O.
 
 use icalendar::{Calendar, Component, Event, EventStatus};
-use jiff::Timestamp;
+use std::time::Duration;
 
 /// `None` if the show has no start. The UID does not name the host, because a site can have several.
 pub(super) fn file(show: &api::Show, base_url: &str, now_ms: u64) -> Option<String> {
@@ -19,8 +19,8 @@ pub(super) fn file(show: &api::Show, base_url: &str, now_ms: u64) -> Option<Stri
     let event = Event::new()
         .uid(&format!("{}@rushroom", show.id))
         .add_property("SEQUENCE", show.version.to_string())
-        .add_property("DTSTAMP", date_time(now_ms)?)
-        .add_property("DTSTART", date_time(show.start_at_ms.or(show.live_at_ms)?)?)
+        .add_property("DTSTAMP", date_time(now_ms))
+        .add_property("DTSTART", date_time(show.start_at_ms.or(show.live_at_ms)?))
         .add_property("DURATION", "PT1H")
         .status(status)
         .summary(&plain_text(&show.title))
@@ -35,9 +35,10 @@ pub(super) fn file(show: &api::Show, base_url: &str, now_ms: u64) -> Option<Stri
     Some(calendar.to_string())
 }
 
-fn date_time(at_ms: u64) -> Option<String> {
-    let at = Timestamp::from_millisecond(at_ms.cast_signed()).ok()?;
-    Some(at.strftime("%Y%m%dT%H%M%SZ").to_string())
+/// Uses civil time, because the range of `jiff::Timestamp` ends a day before the latest start of a show.
+fn date_time(at_ms: u64) -> String {
+    let at = jiff::civil::datetime(1970, 1, 1, 0, 0, 0, 0).saturating_add(Duration::from_millis(at_ms));
+    at.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 /// A TEXT value has no control characters (section 3.3.11), and some parsers break lines at Unicode's separators.
@@ -56,6 +57,11 @@ mod tests {
             "phase": "upcoming", "start_at_ms": 1_000, "created_at_ms": 1, "lots": [],
         });
         file(&serde_json::from_value(show).unwrap(), "https://example.com", 0).unwrap()
+    }
+
+    #[test]
+    fn the_latest_start_has_a_date() {
+        assert_eq!(date_time(253_402_300_799_999), "99991231T235959Z");
     }
 
     #[test]
