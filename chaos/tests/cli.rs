@@ -1,4 +1,4 @@
-//! The `chaos` command line. An integration test also makes `cargo test` build the binary, which `node/compat` runs.
+//! The `chaos` command line.
 
 #![allow(clippy::unwrap_used)]
 

@@ -39,7 +39,7 @@ use footprint::Footprint;
 use harness::cluster;
 use report::Measurement;
 use serde_json::{Value, json};
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 use targets::Targets;
 
 pub(crate) use cache::SiteOptions;

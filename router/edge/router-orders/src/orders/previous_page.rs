@@ -1,5 +1,5 @@
 //! The read that an open page of the previous release makes for a sold lot. Without it, that page would show a canceled
-//! sale as won, and could not load a seller's unpaid order. The list in `router_core::deprecated` names it.
+//! sale as won, and could not load a seller's unpaid order. The list in `router_core::dto::deprecated` names it.
 
 use super::{OrdersState, render::summary};
 use axum::extract::State;
