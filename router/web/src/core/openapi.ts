@@ -10624,8 +10624,11 @@ export interface components {
              * @description When it expires, in Unix milliseconds.
              */
             until_ms: number;
-            /** @description Deprecated: use `constraint`. The console and a stateless node of release 0.6.0 require it. */
-            wish: components["schemas"]["PlacementConstraint"];
+            /**
+             * @deprecated
+             * @description Deprecated: use `constraint`. The console and a stateless node of release 0.6.0 require it.
+             */
+            wish: string;
         };
         /** @description The data that only a decommissioning node has. */
         PlannedHandover: {

@@ -301,7 +301,7 @@ pub struct PlacementOverride {
     /// What it requires.
     pub constraint: PlacementConstraint,
     /// Deprecated: use `constraint`. The console and a stateless node of release 0.6.0 require it.
-    #[cfg_attr(feature = "openapi", schema(deprecated))]
+    #[cfg_attr(feature = "openapi", schema(deprecated, value_type = String))]
     pub wish: PlacementConstraint,
     /// The node to which the constraint applies.
     pub node: u64,
