@@ -162,6 +162,14 @@ impl Problem {
         }
     }
 
+    /// 503 for a full disk. `Retry-After` is long, because an operator has to free space.
+    pub(crate) fn disk_full() -> Problem {
+        Problem {
+            retry_after_s: Some(10),
+            ..Problem::edge(EdgeCode::DiskFull)
+        }
+    }
+
     /// Whether the problem has this code.
     pub fn is(&self, code: EdgeCode) -> bool {
         self.code == Problem::edge(code).code

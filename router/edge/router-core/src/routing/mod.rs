@@ -505,9 +505,6 @@ fn metric_label(reply: &Reply) -> &'static str {
     }
 }
 
-/// `Retry-After` for a full disk. It is long because an operator has to free space.
-const DISK_FULL_RETRY_S: u32 = 10;
-
 impl From<RouteError> for Problem {
     fn from(why: RouteError) -> Problem {
         match why {
@@ -516,10 +513,7 @@ impl From<RouteError> for Problem {
                 retry_after_s: Some(1),
                 ..Problem::edge(EdgeCode::Unavailable)
             },
-            RouteError::DiskFull => Problem {
-                retry_after_s: Some(DISK_FULL_RETRY_S),
-                ..Problem::edge(EdgeCode::DiskFull)
-            },
+            RouteError::DiskFull => Problem::disk_full(),
             RouteError::NotFound => Problem::reason(Reason::NotFound),
             RouteError::Lost => Problem::reason(Reason::Lost),
         }

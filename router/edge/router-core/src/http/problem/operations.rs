@@ -1,9 +1,6 @@
 //! The HTTP problem of each error of an operation on records.
 
-use crate::{
-    http::problem::{EdgeCode, Problem},
-    routing::RouteError,
-};
+use crate::http::problem::{EdgeCode, Problem};
 use auction::Reason;
 use site_types::error::{Error, ShowRefusal};
 
@@ -20,7 +17,7 @@ impl From<Error> for Problem {
             Error::Invalid { field, why } => return Problem::reason(Reason::Invalid).with_field(field, why),
             Error::NotSold => return Problem::edge(EdgeCode::NotSold),
             Error::Declined => return Problem::edge(EdgeCode::Declined),
-            Error::DiskFull => return RouteError::DiskFull.into(),
+            Error::DiskFull => return Problem::disk_full(),
             Error::Timeout => return Problem::edge(EdgeCode::Timeout),
             Error::Rejected(number) => return Problem::reason(Reason::from_number(*number).unwrap_or(Reason::Invalid)),
             Error::Show(ShowRefusal::Ended) => return Problem::edge(EdgeCode::ShowEnded),
