@@ -1,7 +1,7 @@
 //! A regression guard for the edge's allocations per WebSocket bid. `chaos-sim --scenario bid-cost` covers the shards.
 //!
-//! The counts include the fake cluster's. Each budget is the actual count, rounded up, so that a further allocation for
-//! every bid, such as a port's boxed future, exceeds it.
+//! The counts include the fake cluster's. Each budget is for all of a test's bids, and so close to the actual count that
+//! a further allocation for every bid, such as a port's boxed future, exceeds it.
 
 use auction::{Currency, Id, Rights};
 use reqwest::Method;
@@ -21,7 +21,7 @@ const HOUR_MS: u64 = 3_600_000;
 /// Lets two users bid in turn on the lot `tea`.
 ///
 /// The edge runs on the test's thread and the clients on another, so that only the edge's allocations count.
-async fn assert_allocations_per_bid(kit: TestEdge, bidders: [TestUser; 2], budget: u64) {
+async fn assert_allocations(kit: TestEdge, bidders: [TestUser; 2], budget: u64) {
     let kit = Arc::new(kit);
     let edge = kit.clone();
     let clients = async move {
@@ -42,10 +42,7 @@ async fn assert_allocations_per_bid(kit: TestEdge, bidders: [TestUser; 2], budge
     let before = allocations::count();
     tokio::task::spawn_blocking(run_clients).await.unwrap();
     let total = allocations::count() - before;
-    assert!(
-        (BIDS..=budget * BIDS).contains(&total),
-        "{total} allocations for {BIDS} bids"
-    );
+    assert!((BIDS..=budget).contains(&total), "{total} allocations for {BIDS} bids");
 }
 
 #[tokio::test]
@@ -53,7 +50,7 @@ async fn a_socket_bid_stays_within_its_allocation_budget() {
     let kit = TestEdge::new().await;
     kit.live(&kit.guest("seller").await, "tea").await;
     let bidders = [kit.guest("bidder").await, kit.guest("bidder").await];
-    assert_allocations_per_bid(kit, bidders, 19).await;
+    assert_allocations(kit, bidders, 3_700).await;
 }
 
 /// Such a bid is checked against the lot's destinations, and added to the bidder's index.
@@ -74,7 +71,7 @@ async fn a_bid_of_an_account_with_an_address_stays_within_its_allocation_budget(
             id,
         }
     });
-    assert_allocations_per_bid(kit, bidders, 20).await;
+    assert_allocations(kit, bidders, 3_700).await;
 }
 
 /// Such a bid first commits its reservation.
@@ -93,5 +90,5 @@ async fn a_new_bidders_bid_stays_within_its_allocation_budget() {
     kit.ok(Method::POST, "auctions", &seller, lot).await;
     kit.ok(Method::POST, "auctions/tea/start", &seller, json!({})).await;
     let bidders = ["ann", "bob"].map(|name| kit.member(name));
-    assert_allocations_per_bid(kit, bidders, 500).await;
+    assert_allocations(kit, bidders, 21_000).await;
 }
