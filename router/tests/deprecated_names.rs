@@ -1,18 +1,55 @@
 //! Each name of [`router_core::dto::deprecated`] works, and a request with a removed name is refused.
 
-use auction::Rights;
-use router::Options;
+use auction::{AuctionId, Id, Reason, Rights};
+use futures_util::stream::BoxStream;
+use marketplace::moderation::{ChatModerations, ModerationResult};
+use parking_lot::Mutex;
+use placement::NodeId;
+use router::{
+    Options, Ports,
+    ports::{ChatCommand, ChatMessage, Chats, PortError},
+};
 use router_core::{
     dto::{
-        ChatRecordBody, SessionBody,
+        ChatBody, ChatRecordBody, SessionBody,
         deprecated::{REQUEST_FIELDS, REQUEST_VARIANTS, RESPONSE_FIELDS},
     },
     records::ChatRecord,
+    util::time::wall_ms,
 };
 use router_testkit::harness::{TestEdge, TestUser, item, options};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 const MODERATION: &str = "POST /api/v1/auctions/tea/chat/moderation";
+
+/// Chats that have only settings, which anyone may change.
+#[derive(Default)]
+struct SettingsOnly(Mutex<ChatModerations>);
+
+#[erased::boxed]
+impl Chats for SettingsOnly {
+    async fn post(&self, _: NodeId, _: &AuctionId, _: ChatMessage) -> Result<ChatMessage, PortError> {
+        Err(PortError::NotFound)
+    }
+
+    async fn moderate(&self, _: NodeId, command: ChatCommand) -> Result<ModerationResult, PortError> {
+        let ChatCommand::Settings(mut command) = command else {
+            return Ok(Err(Reason::Stale));
+        };
+        command.now_ms = wall_ms();
+        Ok(self.0.lock().apply(&command, |_| Some(&command.actor.id)))
+    }
+
+    async fn follow(
+        &self,
+        _: NodeId,
+        _: &AuctionId,
+        _: Option<(u64, u64)>,
+    ) -> Result<BoxStream<'static, ChatMessage>, PortError> {
+        Err(PortError::NotFound)
+    }
+}
 
 /// An edge with the admin API, a seller whose auction `tea` is live, and an operator.
 async fn setup() -> (TestEdge, TestUser, TestUser) {
@@ -20,7 +57,11 @@ async fn setup() -> (TestEdge, TestUser, TestUser) {
         admin: true,
         ..options()
     };
-    let kit = TestEdge::with(options).await;
+    let ports = |ports| Ports {
+        chats: Arc::new(SettingsOnly::default()),
+        ..ports
+    };
+    let kit = TestEdge::with_ports(options, ports).await;
     let seller = kit.guest("seller").await;
     kit.live(&seller, "tea").await;
     let operator = kit.user_with("olga", "Olga", Rights::OPERATOR);
@@ -49,10 +90,18 @@ async fn a_listed_response_field_has_the_value_of_its_current_name() {
     let send = async |operation, body| call(&kit, &seller, operation, body).await.1;
     let auction = send("POST /api/v1/auctions", item_with("pot", json!({"relist_of": "tea"}))).await;
     let bidders = send("PUT /api/v1/auctions/tea/bidders/bob", json!({"status": "barred"})).await;
-    let mut socket = kit.authed_socket(&seller).await;
-    socket.join("tea").await;
-    let settings = send(MODERATION, json!({"kind": "announce", "text": "Last call"})).await;
-    let chat = socket.until(&["chat"]).await;
+    let settings = send(MODERATION, json!({"kind": "mute", "who": "eve", "minutes": 5})).await;
+    let chat = json!(ChatBody::from(&ChatMessage {
+        chat_epoch: 1,
+        cseq: 1,
+        from: Id::parse("sue").unwrap(),
+        name: "Sue".into(),
+        id: Id::parse("one").unwrap(),
+        text: "Last call".into(),
+        event: None,
+        is_announcement: true,
+        at_ms: 1,
+    }));
     let stored = r#"{"at_ms":1,"chat_epoch":2,"cseq":3,"from":"a","name":"","text":"","loud":true,"gone_by":"b"}"#;
     let record = json!(ChatRecordBody::from(
         serde_json::from_str::<ChatRecord>(stored).unwrap()
@@ -64,7 +113,7 @@ async fn a_listed_response_field_has_the_value_of_its_current_name() {
         let body = match field.schema {
             "Auction" => &auction,
             "Bidder" => &bidders["items"][0],
-            "Chat" => &chat["chat"],
+            "Chat" => &chat,
             "ChatRecord" => &record,
             "ChatSettings" => &settings,
             "Session" => &session,

@@ -534,22 +534,6 @@ async fn every_response_has_security_headers() {
 }
 
 #[tokio::test]
-async fn responses_and_the_greeting_state_the_release() {
-    let kit = TestEdge::new().await;
-    let release = env!("CARGO_PKG_VERSION");
-    for path in ["/", "/api/v1/auctions", "/api/v1/none", "/assets/gone.js"] {
-        let response = kit.http.head(kit.url(path)).send().await.unwrap();
-        assert_eq!(response.headers()["rushroom-release"], release, "{path}");
-        let exposed = response.headers()["access-control-expose-headers"].to_str().unwrap();
-        assert!(exposed.contains("rushroom-release"), "{path}");
-    }
-    let mut socket = kit.socket().await;
-    let token = kit.guest("bidder").await.token;
-    socket.send(json!({"t": "hello", "token": token})).await;
-    assert_eq!(socket.next().await["release"], release);
-}
-
-#[tokio::test]
 async fn paths_of_the_page_get_the_page_and_paths_of_the_api_get_problems() {
     let kit = TestEdge::new().await;
     // method | path | status | code

@@ -15,6 +15,22 @@ use tokio::{
 use tokio_tungstenite::tungstenite::{Error, client::IntoClientRequest};
 
 #[tokio::test]
+async fn responses_and_the_greeting_state_the_release() {
+    let kit = TestEdge::new().await;
+    let release = env!("CARGO_PKG_VERSION");
+    for path in ["/", "/api/v1/auctions", "/api/v1/none", "/assets/gone.js"] {
+        let response = kit.http.head(kit.url(path)).send().await.unwrap();
+        assert_eq!(response.headers()["rushroom-release"], release, "{path}");
+        let exposed = response.headers()["access-control-expose-headers"].to_str().unwrap();
+        assert!(exposed.contains("rushroom-release"), "{path}");
+    }
+    let mut socket = kit.socket().await;
+    let token = kit.guest("bidder").await.token;
+    socket.send(json!({"t": "hello", "token": token})).await;
+    assert_eq!(socket.next().await["release"], release);
+}
+
+#[tokio::test]
 async fn editing_a_stale_version_is_rejected() {
     let kit = TestEdge::new().await;
     let seller = kit.guest("seller").await;

@@ -5,6 +5,7 @@ use auction::Action;
 use futures_util::future::join_all;
 use reqwest::Method;
 use router::{Options, Ports};
+use router_core::records::stored_auction;
 use router_testkit::{
     fake::archives::seen,
     harness::{TestEdge, TestUser, options},
@@ -94,7 +95,7 @@ async fn the_home_page_is_bounded_and_ends_with_closed_auctions() {
     let member = kit.member("sora");
     (body["id"], body["phase"], body["seller"]) = (json!("old"), json!("closed"), json!(member.id));
     let closed = AuctionState {
-        body: body.to_string(),
+        body: stored_auction(&serde_json::from_value(body).unwrap()),
         ..seen("old", Phase::Closed, "Old", 1_000, 1)
     };
     archive.put(Vec::from_iter(project(None, closed, 0))).await.unwrap();

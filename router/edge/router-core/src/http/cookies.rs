@@ -22,7 +22,8 @@ mod tests {
     #[test]
     fn a_foreign_cookie_does_not_hide_the_others() {
         let lines = ["a=1; 이름=값;flag; b=x=y", "c="];
-        let headers = HeaderMap::from_iter(lines.map(|line| (header::COOKIE, HeaderValue::from_str(line).unwrap())));
+        let values = lines.map(|line| HeaderValue::from_bytes(line.as_bytes()).unwrap());
+        let headers = HeaderMap::from_iter(values.map(|value| (header::COOKIE, value)));
         let cookies: Vec<_> = request_cookies(&headers).collect();
         assert_eq!(cookies, [("a", "1"), ("이름", "값"), ("b", "x=y"), ("c", "")]);
     }

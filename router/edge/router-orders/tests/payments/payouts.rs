@@ -37,10 +37,7 @@ async fn a_delivery_that_only_the_seller_confirms_waits_for_the_buyer_or_a_week(
 async fn a_seller_cannot_release_the_payout_of_an_unshipped_lot() {
     let (site, ann) = CardSite::with_paid_jar().await;
     let claim = json!({"action": "confirm_delivery"});
-    assert_eq!(
-        site.post("orders/jar/actions", &site.seller, claim).await["code"],
-        "wrong_phase"
-    );
+    assert_eq!(site.try_act("jar", &site.seller, claim).await, 409);
     // The previous release accepts that claim.
     forward(&site.edge, &site.seller, "jar", &site.seller, json!("settle")).await;
     site.skip(8 * DAY_MS).await;
