@@ -28,6 +28,12 @@ const groups = [
   { name: 'log', test: /\/src\/ui\/log\.tsx$/ },
   // What the room shares with the live studio. A group includes its modules' imports.
   { name: 'live', test: /\/src\/(net\/(mediasession|network|wakelock)|core\/stats|state\/(show|saleterms|sheets)|ui\/(admission|chat|countdown|link|room\/(terms|viewport)))\.tsx?$/ },
+  // Small modules that the seller's pages share.
+  {
+    name: 'seller',
+    test: /\/src\/(net\/(identity|studio)|state\/(again|currency|sellersetup))\.ts$/,
+    includeDependenciesRecursively: false,
+  },
   // The seller's editors, which the live studio loads at once. Their imports stay out, because shoppers need some.
   {
     name: 'editors',

@@ -166,3 +166,9 @@ export const createToken = async (body: {
   scopes: string[];
   expires_in_s: number | null;
 }): Promise<string> => (await json<Schemas['CreatedApiToken']>('admin/tokens', { method: 'POST', body })).token;
+
+/** The reasons and warnings of this page's node, whether or not it is ready. */
+export const getMissing = async (): Promise<string[]> => {
+  const said = (await (await fetch(`${origin()}/readyz`)).json()) as { reasons: string[]; warnings: string[] };
+  return [...said.reasons, ...said.warnings];
+};

@@ -1,7 +1,7 @@
 /** The HTTP calls of this site's own page: as whoever is signed in, at whichever edge answers (`client.ts`). */
 import { computed, signal as createSignal } from '@preact/signals';
 import type { paths } from '../core/openapi';
-import type { Auction, Problem } from '../core/types';
+import type { Problem } from '../core/types';
 import { type Body, client, Refused } from './client';
 import { elsewhere, origin } from './origins';
 import { holdReload, noteResponse } from './release';
@@ -65,79 +65,22 @@ export type Way = Awaited<ReturnType<typeof listWays>>[number];
 /** What people with accounts are called, by id. */
 export const listNames = async (ids: string[]) => (await ask('get', '/api/v1/users', { query: { id: ids.join(',') } })).names;
 
-export const getMe = () => ask('get', '/api/v1/me', { hat: 'bidder' });
-export const renameMe = (name: string) => ask('put', '/api/v1/me', { body: { name }, hat: 'bidder' });
-/** Leave to have another identity proven at a provider. */
-export const linkTicket = async () => (await ask('post', '/api/v1/me/identities/ticket', { hat: 'bidder' })).ticket;
-export const addIdentity = (proof: string) => ask('post', '/api/v1/me/identities', { body: { proof }, hat: 'bidder' });
-export const dropIdentity = (id: string) => ask('delete', '/api/v1/me/identities/{id}', { at: { id }, hat: 'bidder' });
 /** By which key this cluster's nodes write to browsers. */
 export const pushKey = async () => (await ask('get', '/api/v1/push', {})).key;
 export const hearAway = (key: string, to: NonNullable<Body<paths['/api/v1/me/push']['put']>['to']> | null) => ask('put', '/api/v1/me/push', { body: { refresh_token: key, to }, hat: 'bidder' });
-export const takeHandle = (handle: string | null) => ask('put', '/api/v1/me/handle', { body: { handle }, hat: 'bidder' });
 export const findHandle = (id: string) => ask('get', '/api/v1/handles/{id}', { at: { id } });
-/** For operators. */
-export const lookUp = (id: string) => ask('get', '/api/v1/admin/users/{id}', { at: { id }, hat: 'bidder' });
-export const judge = (id: string, body: Body<paths['/api/v1/admin/users/{id}']['put']>) => ask('put', '/api/v1/admin/users/{id}', { at: { id }, body, hat: 'bidder' });
-export const listDeeds = (cursor?: string, kind?: 'action' | 'read') => ask('get', '/api/v1/admin/audit', { query: { ...(cursor ? { cursor } : {}), ...(kind ? { kind } : {}) }, hat: 'bidder' });
-/** Pictures and films that aren't ready, those first that were given up. */
-export const listWork = (limit: number, signal: AbortSignal) => ask('get', '/api/v1/admin/media-jobs', { query: { limit }, hat: 'bidder', signal });
-export const retryWork = (id: string, good: string) => ask('post', '/api/v1/admin/media-jobs/{id}/{media}/retry', { at: { id, media: good }, hat: 'bidder' });
-/** All of it, however long that takes to come. */
-export const exportMe = () => ask('get', '/api/v1/me/export', { hat: 'bidder', ms: 300_000 });
-export const eraseMe = () => ask('delete', '/api/v1/me', { hat: 'bidder' });
 
-export type Draft = Body<paths['/api/v1/auctions']['post']>;
-
-/**
- * Every page of what isn't over, bounded: a page of cards is not an archive. Live comes first, so what is cut off is far ahead.
- * `missing`: some shards didn't answer. Drafts are listed for their seller only.
- */
-export async function listAuctions(wish: { states: string; seller?: string; hat?: Hat; signal: AbortSignal }): Promise<{ items: Auction[]; missing: boolean }> {
-  const items: Auction[] = [];
-  let missing = false;
-  let cursor: string | undefined;
-  for (let page = 0; page < 4; page += 1) {
-    const query = { state: wish.states, limit: 100, ...(wish.seller && { seller: wish.seller }), ...(cursor && { cursor }) };
-    const answer = await ask('get', '/api/v1/auctions', { query, signal: wish.signal, ...(wish.hat && { hat: wish.hat }) });
-    items.push(...answer.items);
-    missing ||= (answer.missing?.length ?? 0) > 0;
-    cursor = answer.next ?? undefined;
-    if (!cursor) break;
-  }
-  return { items, missing };
-}
-
-export type Wanted = NonNullable<paths['/api/v1/search']['get']['parameters']['query']>;
-/** What is meant by all that is said, the newest first; what is over is as it was. */
-export const findAuctions = (query: Wanted, signal: AbortSignal) => ask('get', '/api/v1/search', { query, signal });
 /** Every auction that is over and in which one has bid. */
 export const listHistory = async (signal: AbortSignal) => (await ask('get', '/api/v1/me/history', { query: { limit: 100 }, hat: 'bidder', signal })).items;
-
-/** What is over, of everybody or of one seller: the newest first. */
-export const listEnded = async (limit: number, signal: AbortSignal, seller: string) =>
-  (await ask('get', '/api/v1/search', { query: { state: 'closed', limit, seller }, signal, once: true })).items.map(({ auction }) => auction as Auction);
 
 /** `hat`: drafts are seen by their seller. */
 export const getAuction = (id: string, hat: Hat) => ask('get', '/api/v1/auctions/{id}', { at: { id }, hat });
 /** An auction's public state, which the edge shares among all viewers. */
 export const getSnapshot = (id: string) => ask('get', '/api/v1/auctions/{id}/snapshot', { at: { id } });
-export const getHome = (signal: AbortSignal) => ask('get', '/api/v1/home', { signal });
 export const getOwnStanding = (id: string, signal: AbortSignal) => ask('get', '/api/v1/auctions/{id}/standing', { at: { id }, hat: 'bidder', signal });
 /** `seq`: that of the close, which excludes replicas that have not reached it. */
 export const getReceipt = (id: string, seq: number) => ask('get', '/api/v1/auctions/{id}/receipt', { at: { id }, query: { at_least: seq } });
 export const listEvents = (id: string, after: number, limit: number) => ask('get', '/api/v1/auctions/{id}/events', { at: { id }, query: { after, limit } });
-export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });
-/** `version`: the one that was changed. */
-export const editAuction = (id: string, version: number, draft: Draft) => ask('put', '/api/v1/auctions/{id}', { at: { id }, body: { ...draft, version }, hat: 'seller' });
-export const schedule = (id: string, start_at_ms: number) => ask('post', '/api/v1/auctions/{id}/schedule', { at: { id }, body: { start_at_ms }, hat: 'seller' });
-
-/** Of a draft only. */
-export const deleteAuction = (id: string) => ask('delete', '/api/v1/auctions/{id}', { at: { id }, hat: 'seller' });
-
-export type SellerVerb = 'start' | 'pause' | 'resume' | 'extend' | 'cancel';
-export const command = (id: string, verb: SellerVerb, body: Record<string, unknown> = {}) =>
-  ask('post', `/api/v1/auctions/{id}/${verb}`, { at: { id }, body: body as never, hat: 'seller' });
 
 /** What a seller may say of a bidder; `none`: nothing any more. */
 export type Standing = Body<paths['/api/v1/auctions/{id}/bidders/{who}']['put']>;
@@ -147,15 +90,11 @@ export const askIn = async (id: string) => (await ask('post', '/api/v1/auctions/
 export const letIn = async (id: string, who: string, body: Standing) => (await ask('put', '/api/v1/auctions/{id}/bidders/{who}', { at: { id, who }, body, hat: 'seller' })).items;
 export const removeBids = (id: string, who: string) => ask('delete', '/api/v1/auctions/{id}/bidders/{who}/bids', { at: { id, who }, hat: 'seller' });
 
-/** Sellers see what isn't ready, too. */
-export const listGoods = async (id: string, hat?: Hat, signal?: AbortSignal) => (await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, ...(hat && { hat }) })).items;
 /** What represents a seller's lot: its own media, or else those of the lot of which it is a copy. */
 export async function listShownMedia(id: string, signal: AbortSignal) {
   const gallery = await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, hat: 'seller' });
   return gallery.original_items ?? gallery.items;
 }
-export const arrangeGoods = async (id: string, ids: string[]) => (await ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller' })).items;
-export const dropGood = async (id: string, good: string) => (await ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media: good }, hat: 'seller' })).items;
 
 /** One's own lists; only who has an account has any. */
 export type Which = 'watching' | 'bids' | 'sales' | 'bought';
@@ -170,9 +109,3 @@ export async function listMine(what?: Which, signal?: AbortSignal) {
   return items;
 }
 export const watchAuction = (id: string, watching: boolean) => ask('put', '/api/v1/me/auctions/{id}', { at: { id }, body: { watching }, hat: 'bidder' });
-
-/** What the node that serves this page misses, though it is ready or not. */
-export const getMissing = async (): Promise<string[]> => {
-  const said = (await (await fetch(`${origin()}/readyz`)).json()) as { reasons: string[]; warnings: string[] };
-  return [...said.reasons, ...said.warnings];
-};

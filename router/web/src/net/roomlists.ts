@@ -1,5 +1,6 @@
 /** Collects the bans, words and moderators of a seller's recent rooms. */
-import { chatRules, ignoreNotFound, listAuctions, listBidders } from './api';
+import { chatRules, ignoreNotFound, listBidders } from './api';
+import { listAuctions } from './listings';
 import type { SellerLists } from './moderation';
 import { listOwnShows } from './studio';
 

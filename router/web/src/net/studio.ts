@@ -5,7 +5,8 @@ import type { QueuedLot } from '../core/import/submit';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
 import type { Auction } from '../core/types';
-import { ask, listAuctions } from './api';
+import { ask } from './api';
+import { listAuctions } from './listings';
 
 export interface ShowDetails {
   title: string;

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { type Body, formOf } from '../core/draft';
 import { href } from '../core/routes';
 import { t, withStrings } from '../i18n';
-import { createAuction } from '../net/api';
+import { createAuction } from '../net/listings';
 import { users } from '../net/session';
 import { again } from '../state/again';
 import { site } from '../state/branding';

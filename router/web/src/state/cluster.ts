@@ -15,7 +15,7 @@ import {
   type MapChange,
   type Versions,
 } from '../net/admin';
-import { getMissing } from '../net/api';
+import { getMissing } from '../net/admin';
 import { learn } from '../net/origins';
 import { users } from '../net/session';
 

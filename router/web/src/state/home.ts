@@ -1,7 +1,9 @@
 /** The home page's lists. They outlive the page, so that Back shows them at once and can restore the scroll position. */
 import { signal } from '@preact/signals';
 import { type Seen, seenOf, type ShowCard } from '../core/home';
-import { getHome, listAuctions, listEnded, listNames } from '../net/api';
+import { listNames } from '../net/api';
+import { getHome } from '../net/catalog';
+import { listAuctions, listEnded } from '../net/listings';
 import { findNames, hearNames } from './names';
 import { sellersWithoutPhoto } from './sellerphotos';
 

@@ -2,7 +2,8 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Seen } from '../core/home';
 import { applyFilters, hasExactMatch, type SearchQuery, type ShowResults, wantsShows } from '../core/search';
-import { findAuctions, listNames } from '../net/api';
+import { listNames } from '../net/api';
+import { findAuctions } from '../net/catalog';
 import { searchShows } from '../net/discovery';
 import { findNames } from './names';
 import { type Page, type Paged, type PagedState, usePaged } from './paged';

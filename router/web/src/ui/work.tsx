@@ -3,7 +3,8 @@ import { useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import type { Job, Problem } from '../core/types';
 import { reason, t, tn, when } from '../i18n';
-import { listNames, listWork, problemOf, retryWork } from '../net/api';
+import { listNames, problemOf } from '../net/api';
+import { listMediaJobs, retryMediaJob } from '../net/staff';
 import { isOperator } from '../net/session';
 import { useLooks } from '../state/looks';
 import { findNames } from '../state/names';
@@ -15,7 +16,7 @@ const SHOWN = 100;
 
 export function Work() {
   const [page, setPage] = useLooks(LOOK_MS, async (signal) => {
-    const found = await listWork(SHOWN, signal);
+    const found = await listMediaJobs(SHOWN, signal);
     void findNames(found.items.map((job) => job.seller), listNames);
     return found;
   }, []);
@@ -25,7 +26,7 @@ export function Work() {
     // Until the next look says so.
     const waits: Job = { ...job, work: 'waiting', tries: 0, at_ms: Date.now() };
     if (page) setPage({ ...page, items: page.items.map((one) => (one.id === job.id ? waits : one)) });
-    retryWork(job.auction, job.id).catch((caught) => setProblem(problemOf(caught)));
+    retryMediaJob(job.auction, job.id).catch((caught) => setProblem(problemOf(caught)));
   };
   return (
     <section class="panel" aria-labelledby="staff-work" data-testid="work">

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { t } from '../../i18n';
-import { renameMe } from '../../net/api';
+import { renameMe } from '../../net/account';
 import { renew, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { confirmName } from '../../state/newaccount';

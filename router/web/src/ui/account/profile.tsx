@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t } from '../../i18n';
-import { renameMe, takeHandle } from '../../net/api';
+import { renameMe, takeHandle } from '../../net/account';
 import { listFollowing, saveBio } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { confirmName } from '../../state/newaccount';

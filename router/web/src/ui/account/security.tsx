@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Account } from '../../core/types';
 import { isKey, t, when, withStrings } from '../../i18n';
-import { addIdentity, dropIdentity, eraseMe, exportMe, linkTicket } from '../../net/api';
+import { addIdentity, dropIdentity, eraseMe, exportMe, linkTicket } from '../../net/account';
 import { origin } from '../../net/origins';
 import { proof, signOut } from '../../net/session';
 import { useSingleAction } from '../../state/action';

@@ -4,7 +4,8 @@ import { useState } from 'preact/hooks';
 import { type AuditRead, parseAuditAction, parseAuditRead, splitOutcome } from '../../core/audit';
 import { href } from '../../core/routes';
 import { isKey, t, when } from '../../i18n';
-import { listDeeds, listNames } from '../../net/api';
+import { listNames } from '../../net/api';
+import { listAuditEntries } from '../../net/staff';
 import { findNames } from '../../state/names';
 import { usePaged } from '../../state/paged';
 import { List } from '../icons';
@@ -71,7 +72,7 @@ type AuditFilter = (typeof AUDIT_FILTERS)[number];
 
 function AuditEntries({ filter }: { filter: AuditFilter }): VNode {
   const list = usePaged(async (cursor) => {
-    const page = await listDeeds(cursor, filter === 'all' ? undefined : filter);
+    const page = await listAuditEntries(cursor, filter === 'all' ? undefined : filter);
     void findNames(
       page.items.flatMap((entry) => [entry.who, parseAuditAction(splitOutcome(entry.what).text)?.target ?? entry.who]),
       listNames,

@@ -5,7 +5,8 @@ import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t, when, withStrings } from '../../i18n';
-import { findHandle, judge, lookUp, problemOf } from '../../net/api';
+import { findHandle, problemOf } from '../../net/api';
+import { updateUser, lookUp } from '../../net/staff';
 import { isModerator, isOperator, oversees } from '../../net/session';
 import { decideApplication } from '../../net/site';
 import { searchUsers, searchUsersByPrefix, type UserMatch } from '../../net/social';
@@ -190,9 +191,9 @@ function IdentityDisclosure({ id }: { id: string }): VNode | null {
 function AccountPanel({ account, onChange }: { account: Account; onChange: (account: Account) => void }): VNode {
   const issuerName = useIssuerName();
   const { problem, run } = useSingleAction();
-  const change = (body: Parameters<typeof judge>[1]) =>
+  const change = (body: Parameters<typeof updateUser>[1]) =>
     run(async () => {
-      onChange(await judge(account.id, body));
+      onChange(await updateUser(account.id, body));
       toast(t('ui.saved'));
     });
   const saveRoles = (event: Event) => {

@@ -9,7 +9,7 @@ import { parseMoney } from '../../core/money';
 import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
-import { listAuctions } from '../../net/api';
+import { listAuctions } from '../../net/listings';
 import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
 import { queueDrafts, useLotAdder } from '../../state/addlots';

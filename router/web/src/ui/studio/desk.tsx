@@ -3,7 +3,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Auction, Outcome } from '../../core/types';
 import { money, t, tn } from '../../i18n';
-import { command } from '../../net/api';
+import { command } from '../../net/listings';
 import { type Action, useAction } from '../../state/action';
 import type { Room } from '../../state/room';
 import { useSaleTerms } from '../../state/saleterms';

@@ -6,7 +6,7 @@ import { type Body, formOf, TITLE_MAX } from '../../core/draft';
 import type { Show } from '../../core/show';
 import type { Auction } from '../../core/types';
 import { t } from '../../i18n';
-import { editAuction } from '../../net/api';
+import { editAuction } from '../../net/listings';
 import { isOperator } from '../../net/session';
 import { createShow, editShow } from '../../net/studio';
 import { useAction } from '../../state/action';

@@ -9,7 +9,7 @@ import { lotNumber, type Show } from '../../core/show';
 import { groupOf, type ListingGroup, listingStatus, type ListingStatus, salesTotals } from '../../core/studio';
 import type { Auction } from '../../core/types';
 import { locale, money, t, tn, when, withStrings } from '../../i18n';
-import { listAuctions, listEnded } from '../../net/api';
+import { listAuctions, listEnded } from '../../net/listings';
 import { listOwnShows, listRecentSales } from '../../net/studio';
 import { site } from '../../state/branding';
 import { adoptCurrency } from '../../state/currency';

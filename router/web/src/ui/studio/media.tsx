@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { moveTo } from '../../core/studio';
 import type { Problem } from '../../core/types';
 import { isKey, reason, t } from '../../i18n';
-import { arrangeGoods, dropGood, listGoods } from '../../net/api';
+import { arrangeMedia, deleteMedia, listMedia } from '../../net/listings';
 import { useAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import { removeUpload, startUploads, uploads } from '../../state/uploads';
@@ -130,14 +130,14 @@ export function MediaPicker({ files, onChange }: { files: readonly File[]; onCha
 
 /** Edits the media of an auction or show. Changes apply immediately. Lost media can be replaced even without `canAdd`. */
 export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: boolean }): VNode {
-  const { data: items = [], setData: setItems } = usePolling(POLL_MS, (signal) => listGoods(owner, 'seller', signal), [
+  const { data: items = [], setData: setItems } = usePolling(POLL_MS, (signal) => listMedia(owner, 'seller', signal), [
     owner,
   ]);
   const action = useAction();
   const pending = uploads.value.filter((one) => one.owner === owner);
   const move = (item: string, index: number) =>
     action.run(() =>
-      arrangeGoods(
+      arrangeMedia(
         owner,
         moveTo(
           items.map(({ id }) => id),
@@ -164,7 +164,7 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
           <li key={item.id} data-good={item.id} data-work={item.work}>
             <Tile
               name={item.name}
-              onRemove={() => action.run(() => dropGood(owner, item.id).then(setItems))}
+              onRemove={() => action.run(() => deleteMedia(owner, item.id).then(setItems))}
               order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}
             >
               {item.shown && <Picture good={item} sizes="120px" label="" />}
