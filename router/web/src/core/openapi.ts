@@ -8058,14 +8058,6 @@ export interface components {
             action: "reject_payment";
         } | {
             /** @enum {string} */
-            action: "set_deadline";
-            /**
-             * Format: int32
-             * @description The time left to pay, counted from now.
-             */
-            hours: number;
-        } | {
-            /** @enum {string} */
             action: "ship";
             carrier: string;
             /** @description The other lots in the box. The default is all paid lots of the parcel. */
@@ -8161,6 +8153,14 @@ export interface components {
             action: "resolve_dispute";
             /** @description Whether the buyer is refunded. */
             refund: boolean;
+        } | {
+            /** @enum {string} */
+            action: "set_deadline";
+            /**
+             * Format: int32
+             * @description The time left to pay, counted from now.
+             */
+            hours: number;
         };
         /** @description An item's images and videos. */
         Gallery: {

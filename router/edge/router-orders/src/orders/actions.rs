@@ -63,13 +63,6 @@ pub(crate) enum FulfillmentAction {
     },
     /// The seller has not received the reported payment.
     RejectPayment {},
-    /// The seller or an operator moves the payment deadline of an unpaid lot. An operator's also lifts the hold
-    /// `earlier_charge`.
-    SetDeadline {
-        /// The time left to pay, counted from now.
-        #[schema(minimum = 1, maximum = 720)]
-        hours: u32,
-    },
     /// The seller has shipped the order. Repeat it to correct the tracking number.
     Ship {
         carrier: String,
@@ -165,6 +158,14 @@ pub(crate) enum FulfillmentAction {
         /// Whether the buyer is refunded.
         refund: bool,
     },
+    /// The seller or an operator moves the payment deadline of an unpaid lot. An operator's also lifts the hold
+    /// `earlier_charge`.
+    SetDeadline {
+        /// The time left to pay, counted from now.
+        #[schema(minimum = 1, maximum = 720)]
+        hours: u32,
+    },
+    // Add an action here, at the end: a generated Go client names its types after their positions.
 }
 
 fn return_action(step: ReturnStep, lots: &[String]) -> Result<Action, Problem> {
