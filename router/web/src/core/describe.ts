@@ -52,6 +52,12 @@ export function kind(given: Schema): string {
   return [type || 'any', bounds].filter(Boolean).join(' ');
 }
 
+/** Whether each word of a query occurs in one of the texts, in any order and letter case. */
+export function matchesQuery(query: string, ...texts: (string | undefined)[]): boolean {
+  const searched = texts.join('\n').toLowerCase();
+  return query.toLowerCase().split(/\s+/).every((word) => searched.includes(word));
+}
+
 /** Each operation, by its path. */
 export function operations(api: { paths: Record<string, Record<string, Omit<Operation, 'method' | 'path'>>> }): Operation[] {
   return Object.entries(api.paths).flatMap(([path, item]) => Object.entries(item).map(([method, operation]) => ({ method, path, ...operation })));

@@ -1,6 +1,6 @@
 /** The API as the server describes itself: every operation and every frame, with a search. */
 import { useEffect, useState } from 'preact/hooks';
-import { kind, type Operation, operations, refName, type Schema, solid } from '../core/describe';
+import { kind, matchesQuery, type Operation, operations, refName, type Schema, solid } from '../core/describe';
 import type { ProblemCode } from '../core/types';
 import { lang, t } from '../i18n';
 import { call, listProblems } from '../net/api';
@@ -37,7 +37,7 @@ export default function Developers() {
             <label for="api-find">{t('api.find')}</label>
             <input id="api-find" type="search" value={wish} onInput={(event) => setWish(event.currentTarget.value)} />
           </div>
-          <Lists api={api} wish={wish.trim().toLowerCase()} />
+          <Lists api={api} wish={wish} />
         </>
       )}
     </>
@@ -45,7 +45,7 @@ export default function Developers() {
 }
 
 function Lists({ api, wish }: { api: Api; wish: string }) {
-  const fits = (...words: (string | undefined)[]) => words.some((word) => word?.toLowerCase().includes(wish));
+  const fits = (...words: (string | undefined)[]) => matchesQuery(wish, ...words);
   const calls = api.calls.filter((one) => fits(one.path, one.summary, one.method));
   const frames = (side: string) => (api.schemas[side]?.oneOf ?? []).filter((frame) => fits(frameName(frame), frame.description));
   const sides = [['api.says', frames('ClientFrame')], ['api.hears', frames('ServerFrame')]] as const;

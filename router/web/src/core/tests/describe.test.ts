@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { kind, type Schema } from '../describe';
+import { kind, matchesQuery, type Schema } from '../describe';
 
 it.each([
   [{ type: 'integer', minimum: 1, maximum: 720 }, 'integer ≥ 1, ≤ 720'],
@@ -11,3 +11,13 @@ it.each([
   [{ type: 'object', additionalProperties: { type: 'string' } }, 'object of string'],
   [{}, 'any'],
 ] satisfies [Schema, string][])('%o is %s', (schema, words) => expect(kind(schema)).toBe(words));
+
+it.each([
+  ['', true],
+  [' place bid ', true],
+  ['BID Place', true],
+  ['post bids', true],
+  ['place order', false],
+])('the query "%s" finds "Place a bid": %s', (query, isFound) =>
+  expect(matchesQuery(query, '/api/v1/auctions/{id}/bids', 'Place a bid', undefined, 'post')).toBe(isFound),
+);
