@@ -378,6 +378,7 @@ export const cluster = {
   'cluster.demo.restart': 'Restart node {id}',
   'cluster.demo.killing': 'Killing node {id} while bots bid…',
   'cluster.demo.failover': 'Node {id} was killed. Leaders moved: {moved}. Bidding paused for {ms} ms.',
+  'cluster.demo.noFailover': 'Node {id} was killed. It led no auction shard.',
   'cluster.demo.checked': '{accepted} of {bids} bids were accepted. Missing from the history: {missing}.',
   'cluster.demo.history': 'Open the auction',
   'cluster.demo.failed': 'Nothing could be measured: {error}',

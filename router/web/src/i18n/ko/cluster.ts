@@ -367,6 +367,7 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.demo.restart': '노드 {id} 재시작',
   'cluster.demo.killing': '봇들이 입찰하는 동안 노드 {id}{을/를} 종료하는 중…',
   'cluster.demo.failover': '노드 {id}{을/를} 종료했어요. 리더 {moved}개가 옮겨졌고, 입찰은 {ms}ms 동안 멈췄어요.',
+  'cluster.demo.noFailover': '노드 {id}{을/를} 종료했어요. 이 노드가 리더인 경매 샤드는 없었어요.',
   'cluster.demo.checked': '입찰 {bids}건 중 {accepted}건이 접수됐고, 그중 기록에서 빠진 입찰은 {missing}건이에요.',
   'cluster.demo.history': '경매 열기',
   'cluster.demo.failed': '측정하지 못했어요: {error}',

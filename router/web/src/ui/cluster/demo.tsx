@@ -67,10 +67,11 @@ function Outcome({ experiment: { node, result, error } }: { experiment: Experime
   if (!result)
     return <p class="banner">{node ? t('cluster.demo.killing', { id: node }) : t('cluster.demo.rushing')}</p>;
   const { bids, accepted, missing, leaders_moved: moved, pause_ms: pauseMs } = result;
+  const summary = typeof pauseMs === 'number' ? 'cluster.demo.failover' : 'cluster.demo.noFailover';
   return (
     <p class={`banner ${missing > 0 ? 'bad' : 'good'}`} data-result={node ? 'kill' : 'rush'}>
       <span>
-        {node && `${t('cluster.demo.failover', { id: node, moved: moved ?? 0, ms: formatNumber(pauseMs ?? 0) })} `}
+        {node && `${t(summary, { id: node, moved: moved ?? 0, ms: formatNumber(pauseMs ?? 0) })} `}
         {t('cluster.demo.checked', { bids: formatNumber(bids), accepted: formatNumber(accepted), missing })}{' '}
         <a class="link" href={`/a/${result.auction}`}>
           {t('cluster.demo.history')}
