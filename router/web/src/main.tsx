@@ -4,12 +4,14 @@ import { App, preloadPage } from './app';
 import { lang, loadLang, withStrings } from './i18n';
 import { reloadWhenBack } from './net/reload';
 import './state/theme';
+import { guardUnsavedForms } from './ui/kit/dialog';
 import { keepTextTranslatable } from './ui/kit/translatable';
 import './styles/base.css';
 import './styles/frame.css';
 
 const root = document.getElementById('app');
 keepTextTranslatable();
+guardUnsavedForms();
 preloadPage();
 const view = location.pathname.startsWith('/payments/')
   ? withStrings(import('./pages/paymentform'), 'orders', 'pages').then((page) => page.default)

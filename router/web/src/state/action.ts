@@ -1,8 +1,9 @@
 /** Tracks a request that a button or form starts. */
-import { useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Problem } from '../core/types';
 import { reason } from '../i18n';
 import { problemOf } from '../net/api';
+import { toast } from './toast';
 
 export interface Action {
   isBusy: boolean;
@@ -15,11 +16,15 @@ export interface Action {
 export function useAction(): Action {
   const [pending, setPending] = useState(0);
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
+  const isMounted = useRef(true);
+  useEffect(() => () => void (isMounted.current = false), []);
+  // A failure must be seen even if its form has closed meanwhile.
+  const report = (failure: Problem) => (isMounted.current ? setProblem(failure) : toast(reason(failure.code, failure)));
   const run = (request: () => Promise<unknown>) => {
     setPending((count) => count + 1);
     setProblem(undefined);
     request()
-      .catch((caught: unknown) => setProblem(problemOf(caught)))
+      .catch((caught: unknown) => report(problemOf(caught)))
       .finally(() => setPending((count) => count - 1));
   };
   return { isBusy: pending > 0, error: problem && reason(problem.code, problem), problem, run };

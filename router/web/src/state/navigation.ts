@@ -9,17 +9,22 @@ export const path = signal(location.pathname);
 export const query = signal(location.search);
 
 type Guard = (proceed: () => void) => void;
-let guard: Guard | undefined;
+/** Each guard, with a test of whether it objects to a move that leaves the page, or only changes its query. */
+const guards = new Map<Guard, (leavesPage: boolean) => boolean>();
 let isLeaving = false;
 let restoreFrame = 0;
 
-/** Intercepts in-app navigation, including Back, until the returned function is called. `ask` calls `proceed` to allow it. */
-export function guardNavigation(ask: Guard): () => void {
-  guard = ask;
-  return () => {
-    if (guard === ask) guard = undefined;
-  };
+/**
+ * Intercepts in-app navigation, including Back, until the returned function is called. `ask` calls `proceed` to allow it.
+ * Of the guards that apply, only the newest asks.
+ */
+export function guardNavigation(ask: Guard, applies = (leavesPage: boolean) => leavesPage): () => void {
+  guards.set(ask, applies);
+  return () => void guards.delete(ask);
 }
+
+const activeGuard = (leavesPage: boolean): Guard | undefined =>
+  [...guards].findLast(([, applies]) => applies(leavesPage))?.[0];
 
 function publishLocation(): void {
   cancelAnimationFrame(restoreFrame);
@@ -48,6 +53,7 @@ export function navigate(url: string, { replace = false } = {}): void {
     publishLocation();
     scrollTo(0, 0);
   };
+  const guard = url === path.value + query.value ? undefined : activeGuard(true);
   if (guard) guard(proceed);
   else proceed();
 }
@@ -63,9 +69,11 @@ export function setQuery(search: string, pushed?: object): void {
 export const go = (route: Route): void => navigate(href(route));
 
 addEventListener('popstate', (event) => {
-  if (guard && !isLeaving && location.pathname !== path.value) {
+  const leavesPage = location.pathname !== path.value;
+  const guard = (leavesPage || location.search !== query.value) && activeGuard(leavesPage);
+  if (guard && !isLeaving) {
     // The browser has already moved, so return to the guarded page before asking.
-    history.pushState(null, '', path.value + query.value);
+    history.pushState(leavesPage ? null : { isSheet: true }, '', path.value + query.value);
     guard(() => {
       isLeaving = true;
       history.back();

@@ -1,29 +1,72 @@
-/** Detects unsaved input from DOM events, so that no form has to report it. It errs towards "unsaved". */
+/**
+ * Detects unsaved input from DOM events, so that no form has to report it.
+ *
+ * `data-transient` exempts an element's fields, such as a chat draft. `data-unsaved="true"` or `"false"`, on a form or
+ * in it, states the answer for a form that knows better.
+ */
 
-type Field = Element & { value?: string };
+type Field = Element & Partial<Pick<HTMLInputElement, 'value' | 'checked' | 'type'>>;
 
-/** Each edited element, with its text before the first edit. Other controls have none, and stay edited. */
-const edited = new Map<Field, string | undefined>();
+interface Edit {
+  /** The value before the first edit. A menu, a radio button and a form have none, and stay edited. */
+  original: string | undefined;
+  /** The value when its form was last submitted. */
+  submitted?: string | undefined;
+}
+
+const edits = new Map<Field, Edit>();
+
+const valueOf = (field: Field): string => String(field.type === 'checkbox' ? field.checked : field.value);
+
+/** A submitted form counts as saved, unless it shows a refusal. */
+const isSaved = (field: Field, { original, submitted }: Edit): boolean =>
+  valueOf(field) === original ||
+  (valueOf(field) === submitted && !field.closest('form')?.querySelector('.field-error,[aria-invalid=true]'));
 
 function remember(field: Field | null, original?: string): void {
-  for (const old of edited.keys()) if (!old.isConnected) edited.delete(old);
-  if (field && !edited.has(field)) edited.set(field, original);
+  for (const old of edits.keys()) if (!old.isConnected) edits.delete(old);
+  const edit = field && edits.get(field);
+  if (field && (!edit || (edit.submitted !== undefined && edit.submitted === original && isSaved(field, edit))))
+    edits.set(field, { original });
 }
 
 function onEdit({ type, target }: Event): void {
   const field = target as Field;
   if (type === 'beforeinput') remember(field, field.value);
   // Outside a form, a checkbox, menu or slider takes effect at once.
-  else if (type === 'input') remember(field.closest('form') && field);
+  else if (type === 'input')
+    remember(field.closest('form') && field, field.type === 'checkbox' ? String(!field.checked) : undefined);
   // Outside rooms, a form's buttons add, remove and move its rows.
   else if (field.closest('.page form [type=button]')) remember(field.closest('form'));
 }
 
-export function trackEdits(): void {
-  for (const type of ['beforeinput', 'input', 'click']) document.addEventListener(type, onEdit, true);
+function onSubmit({ target }: Event): void {
+  // A form that has asked for confirmation has sent nothing yet.
+  if (document.querySelector('.question')) return;
+  for (const [field, edit] of edits) if ((target as Element).contains(field)) edit.submitted = valueOf(field);
 }
 
-/** An open dialog counts too: it may hold an import, a confirmation or a checkout. */
+export function trackEdits(): void {
+  for (const type of ['beforeinput', 'input', 'click']) document.addEventListener(type, onEdit, true);
+  document.addEventListener('submit', onSubmit);
+}
+
+/** Whether a reload could lose anything. It errs towards yes: an open dialog may hold an import or a checkout. */
 export const hasUnsavedInput = (): boolean =>
   document.querySelector('dialog[open]') !== null ||
-  [...edited].some(([field, original]) => field.isConnected && (original === undefined || field.value !== original));
+  [...edits].some(([field, { original }]) => field.isConnected && valueOf(field) !== original);
+
+const isExempt = (field: Field): boolean =>
+  field.matches('form,[type=search],[role=search] *,[data-transient],[data-transient] *,[data-unsaved] *') ||
+  Boolean(field.closest('form')?.querySelector('[data-unsaved]'));
+
+/** Whether `scope` holds input that is worth a question before it is left. */
+export const hasUnsavedForm = (scope: Element = document.body): boolean =>
+  scope.querySelector('[data-unsaved=true]') !== null ||
+  [...edits].some(([field, edit]) => scope.contains(field) && !isExempt(field) && !isSaved(field, edit));
+
+/** Call it when the user has agreed to lose the input, so that closing a sheet does not ask again as it goes Back. */
+export function forgetEdits(scope: Element): void {
+  for (const field of edits.keys()) if (scope.contains(field)) edits.delete(field);
+  for (const marker of scope.querySelectorAll('[data-unsaved]')) marker.setAttribute('data-unsaved', 'false');
+}

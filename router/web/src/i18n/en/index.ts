@@ -5,6 +5,7 @@ import type { books } from './books';
 import type { cluster } from './cluster';
 import type { dashboard } from './dashboard';
 import type { discovery } from './discovery';
+import type { forms } from './forms';
 import type { identity } from './identity';
 import type { importer } from './importer';
 import type { inbox } from './inbox';
@@ -40,6 +41,7 @@ export interface AreaKeys {
   pages: keyof typeof pages;
   parcels: keyof typeof parcels;
   discovery: keyof typeof discovery;
+  forms: keyof typeof forms;
   identity: keyof typeof identity;
   importer: keyof typeof importer;
   inbox: keyof typeof inbox;

@@ -1,8 +1,10 @@
 /** Modal dialogs on the native `<dialog>` element: a bottom sheet on phones, centered on wider screens. */
 import { signal } from '@preact/signals';
-import type { ComponentChildren, VNode } from 'preact';
+import { type ComponentChildren, render, type VNode } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { t } from '../../i18n';
+import { guardNavigation } from '../../state/navigation';
+import { forgetEdits, hasUnsavedForm } from '../../state/unsaved';
 import { Announcer } from '../announce';
 import { Close } from '../icons';
 import { GuardedButton } from './guarded';
@@ -19,7 +21,7 @@ interface DialogProps {
   testId?: string;
 }
 
-/** Open while it is mounted. Escape, the close button and a click on the backdrop call `onClose`. */
+/** Open while it is mounted. Escape, the close button and a click on the backdrop call `onClose`, after a question if it holds unsaved input. */
 export function Dialog({ title, onClose, children, class: extra = '', role, testId }: DialogProps): VNode {
   const element = useRef<HTMLDialogElement>(null);
   const pressedBackdrop = useRef(false);
@@ -30,6 +32,13 @@ export function Dialog({ title, onClose, children, class: extra = '', role, test
     // Closing returns the focus to the element that opened the dialog.
     return () => dialog?.close();
   }, []);
+  const close = (): void => {
+    const dialog = element.current;
+    if (!dialog || !hasUnsavedForm(dialog)) return onClose();
+    // Escape has closed it already. A page cannot always cancel that.
+    if (!dialog.open) dialog.showModal();
+    confirmDiscard(onClose, dialog);
+  };
   return (
     <dialog
       ref={element}
@@ -38,13 +47,13 @@ export function Dialog({ title, onClose, children, class: extra = '', role, test
       aria-labelledby={titleId}
       data-testid={testId}
       data-theme={dialogTheme.value}
-      onClose={(event) => event.currentTarget.isConnected && onClose()}
+      onClose={(event) => event.currentTarget.isConnected && close()}
       onPointerDown={(event) => (pressedBackdrop.current = event.target === event.currentTarget)}
-      onClick={(event) => pressedBackdrop.current && event.target === event.currentTarget && onClose()}
+      onClick={(event) => pressedBackdrop.current && event.target === event.currentTarget && close()}
     >
       <div class="dialog-head">
         <h2 id={titleId}>{title}</h2>
-        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={onClose}>
+        <button type="button" class="icon-button" aria-label={t('ui.close')} onClick={close}>
           <Close />
         </button>
       </div>
@@ -71,7 +80,7 @@ interface ConfirmProps {
 /** Asks for confirmation. The focus starts on the safe choice, and a stray tap cannot confirm. */
 export function Confirm({ title, text, yes, no, danger = false, onYes, onNo, children }: ConfirmProps): VNode {
   return (
-    <Dialog title={title} onClose={onNo} role="alertdialog">
+    <Dialog title={title} onClose={onNo} class="question" role="alertdialog">
       {text && <p class="muted">{text}</p>}
       {children}
       <div class="dialog-actions">
@@ -89,4 +98,38 @@ export function Confirm({ title, text, yes, no, danger = false, onYes, onNo, chi
       </div>
     </Dialog>
   );
+}
+
+export type Question = Omit<ConfirmProps, 'onYes' | 'onNo'>;
+
+/** Shows a `Confirm` from an event handler, and calls `proceed` if the user agrees. The caller needs no state for it. */
+export function confirmAction(question: Question, proceed: () => void): void {
+  const host = document.body.appendChild(document.createElement('div'));
+  const close = (): void => {
+    removeEventListener('popstate', close);
+    render(null, host);
+    host.remove();
+  };
+  const agree = (): void => {
+    close();
+    proceed();
+  };
+  // After Back, the page that asked is gone.
+  addEventListener('popstate', close);
+  render(<Confirm danger {...question} onYes={agree} onNo={close} />, host);
+}
+
+/** Calls `leave` at once if `scope` holds no unsaved input, and otherwise asks first. */
+export function confirmDiscard(leave: () => void, scope: Element = document.body): void {
+  if (!hasUnsavedForm(scope)) return leave();
+  confirmAction({ title: t('ui.unsaved'), yes: t('ui.discard'), no: t('ui.keepEditing') }, () => {
+    forgetEdits(scope);
+    leave();
+  });
+}
+
+/** Asks before a link, a tab, Back, a reload or closing the window drops unsaved input. */
+export function guardUnsavedForms(): void {
+  guardNavigation(confirmDiscard, () => hasUnsavedForm());
+  addEventListener('beforeunload', (event) => hasUnsavedForm() && event.preventDefault());
 }

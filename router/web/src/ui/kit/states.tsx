@@ -1,7 +1,8 @@
 /** Placeholders for content that is loading, absent or failed to load. */
 import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Problem } from '../../core/types';
-import { reason, t } from '../../i18n';
+import { reason, t, withStrings } from '../../i18n';
 import type { Paged } from '../../state/paged';
 
 export function EmptyState({
@@ -35,7 +36,10 @@ export function SkeletonRows({ count = 3 }: { count?: number }): VNode {
   );
 }
 
-/** Shows `text`, or else the problem's reason, or nothing. */
+/**
+ * Shows `text`, or else the problem's reason, or nothing. If the problem names a field, and the form has a control with
+ * that `name` or `data-field`, the message moves there and includes the limit.
+ */
 export function ErrorLine({
   problem,
   text,
@@ -44,8 +48,28 @@ export function ErrorLine({
   text?: string | undefined;
 }): VNode | null {
   const shown = text ?? (problem && reason(problem.code, problem));
-  return shown ? (
-    <p class="field-error" role="alert">
+  const line = useRef<HTMLParagraphElement>(null);
+  const [moved, setMoved] = useState<Problem | undefined>(undefined);
+  useEffect(() => {
+    let undo: (() => void) | undefined;
+    let isCurrent = true;
+    if (line.current?.closest('form')) line.current.scrollIntoView({ block: 'nearest' });
+    if (problem?.field)
+      withStrings(import('./refusal'), 'forms').then(
+        ({ showAtField }) => {
+          undo = isCurrent && line.current ? showAtField(line.current, problem, text) : undefined;
+          return undo && setMoved(problem);
+        },
+        // The line stays where it is.
+        () => undefined,
+      );
+    return () => {
+      isCurrent = false;
+      undo?.();
+    };
+  }, [problem]);
+  return shown && !(problem && problem === moved) ? (
+    <p ref={line} class="field-error" role="alert">
       {shown}
     </p>
   ) : null;
