@@ -271,9 +271,16 @@ fn parameters(path: &str, method: &str, operation: &mut Value) {
         }
         mark_unsigned(&mut parameter["schema"]);
     }
-    let keyless = ["/stream-key", "/media", "/{media}", "/chat/removals"]
-        .iter()
-        .any(|end| path.ends_with(end));
+    let keyless = [
+        "/stream-key",
+        "/stream/stop",
+        "/stream/allow-keys",
+        "/media",
+        "/{media}",
+        "/chat/removals",
+    ]
+    .iter()
+    .any(|end| path.ends_with(end));
     let changes = method != "get" && path.starts_with("/api/v1/auctions") && !keyless;
     if changes && all.iter().all(|parameter| parameter["name"] != "Idempotency-Key") {
         let what = "Requests with the same key are applied at most once.";

@@ -80,7 +80,7 @@ fn class_of_write(area: &str, id: &str, action: &str, rest: &str) -> Class {
         | ("auctions", _, "start" | "pause" | "resume" | "extend" | "cancel", _)
         | ("sellers", _, "moderation", _)
         | ("shows", _, "next" | "end", _)
-        | ("auctions" | "shows", _, "stream-key" | "chat", _) => Class::Command,
+        | ("auctions" | "shows", _, "stream" | "stream-key" | "chat", _) => Class::Command,
         // A change to one lot or one bidder.
         ("shows", _, "lots", _) | ("auctions" | "shows", _, "bidders", _) if !rest.is_empty() => Class::Command,
         // A bidder whose token has expired cannot bid until it is refreshed.

@@ -126,6 +126,8 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/auctions/{id}/start", "draft", "{}", "133+33+333"),
     ("post /api/v1/auctions/{id}/stream-key", "live", "{}", "133+333333"),
     ("get /api/v1/auctions/{id}/encoder", "live", "{}", "133+333333"),
+    ("post /api/v1/auctions/{id}/stream/stop", "live", "{}", "133+333333"),
+    ("post /api/v1/auctions/{id}/stream/allow-keys", "live", "{}", "133+333333"),
     ("post /api/v1/auth/guest", "", "{}", "++++++++++"),
     ("get /api/v1/auth/providers", "", "{}", "++++++++++"),
     ("post /api/v1/auth/refresh", "", r#"{"refresh_token":"none"}"#, "1111111111"),
