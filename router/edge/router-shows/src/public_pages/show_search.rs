@@ -8,7 +8,7 @@ use super::{
 use crate::search::handlers::MAX_QUERY_CHARS;
 use api::ShowPhase;
 use archive::{Spelling, TextQuery};
-use auction::{AuctionId, Id};
+use auction::{AuctionId, AuctionView, Id, Phase};
 use axum::{
     extract::{Query, State, rejection::QueryRejection},
     http::HeaderMap,
@@ -35,6 +35,7 @@ use utoipa::{IntoParams, ToSchema};
 /// Results of each kind. Each costs a few reads.
 const RESULTS_MAX: usize = 60;
 const CATEGORY_CHARS_MAX: usize = 32;
+const CURRENCY_CHARS_MAX: usize = 3;
 /// Covers are cached this many times longer than the results.
 const COVER_TTL_FACTOR: u32 = 15;
 
@@ -52,7 +53,7 @@ pub struct ShowSearchCache {
 #[into_params(parameter_in = Query)]
 pub(crate) struct ShowSearchQuery {
     /// Words or word prefixes of the title, the seller's name and the description, or Korean initial consonants.
-    /// Without it, only shows are listed.
+    /// Without it or a price filter, only shows are listed.
     #[param(max_length = 100)]
     q: Option<String>,
     /// Only the shows of this category, and their lots.
@@ -61,6 +62,35 @@ pub(crate) struct ShowSearchQuery {
     /// Only the upcoming shows that start at this Unix time in milliseconds or later, and their lots.
     #[param(maximum = 253402300799999_u64)]
     from_ms: Option<u64>,
+    /// `live` or `scheduled`. A queued lot counts as scheduled.
+    #[param(pattern = "^(live|scheduled)$")]
+    state: Option<String>,
+    /// Only lots and auctions in this currency. A show has no price, so this, `min` and `max` exclude all shows.
+    #[param(max_length = 3)]
+    currency: Option<String>,
+    /// Minimum price in minor units: a queued lot's start price, or an auction's current one. `max` is the maximum.
+    min: Option<u64>,
+    max: Option<u64>,
+}
+
+impl ShowSearchQuery {
+    fn has_price_filter(&self) -> bool {
+        self.currency.is_some() || self.min.is_some() || self.max.is_some()
+    }
+
+    fn allows_price(&self, currency: &str, price: u64) -> bool {
+        self.currency.as_deref().is_none_or(|wanted| wanted == currency)
+            && (self.min.unwrap_or(0)..=self.max.unwrap_or(u64::MAX)).contains(&price)
+    }
+
+    fn allows_state(&self, is_live: bool) -> bool {
+        self.state.as_deref().is_none_or(|state| (state == "live") == is_live)
+    }
+
+    fn allows_auction(&self, view: &AuctionView) -> bool {
+        let currency = view.definition.terms.currency.as_str();
+        self.allows_state(view.phase != Phase::Scheduled) && self.allows_price(currency, view.price)
+    }
 }
 
 /// A lot that waits in a show. Fields that a `Lot` also has mean the same.
@@ -126,16 +156,19 @@ fn rank<T>(
 
 fn scan(catalog: &Catalog, params: &ShowSearchQuery) -> Matches {
     let text = params.q.as_deref().unwrap_or_default();
-    let (query, has_text) = (TextQuery::parse(text), !text.trim().is_empty());
+    let query = TextQuery::parse(text);
+    let has_lots = (!text.trim().is_empty() || params.has_price_filter()) && params.allows_state(false);
     let category = params.category.as_deref().filter(|category| !category.is_empty());
     let is_included = |show: &ListedShow| {
         (category.is_none() || show.category.as_deref() == category) && show.start_at_ms >= params.from_ms
     };
     let has_auctions = category.is_none() && params.from_ms.is_none();
     let find = |spelling: Spelling| {
-        let shows = rank(&catalog.shows, &query, spelling, |show| is_included(show));
-        let mut lots = rank(&catalog.lots, &query, spelling, |lot| {
-            has_text && is_included(&lot.show)
+        let shows = rank(&catalog.shows, &query, spelling, |show| {
+            is_included(show) && !params.has_price_filter() && params.allows_state(show.start_at_ms.is_none())
+        });
+        let mut lots = rank(&catalog.lots, &query, spelling, |QueuedLot { show, lot }| {
+            has_lots && is_included(show) && params.allows_price(&lot.summary.currency, lot.summary.start_price)
         });
         let mut items = HashSet::new();
         lots.retain(|at| items.insert(catalog.lots[*at].item.item_key()));
@@ -177,6 +210,7 @@ pub(crate) async fn search(
     for (name, value, max) in [
         ("q", &params.q, MAX_QUERY_CHARS),
         ("category", &params.category, CATEGORY_CHARS_MAX),
+        ("currency", &params.currency, CURRENCY_CHARS_MAX),
     ] {
         if value.as_ref().is_some_and(|value| value.chars().count() > max) {
             return Err(Problem::edge(EdgeCode::BadRequest)
@@ -186,6 +220,9 @@ pub(crate) async fn search(
     }
     if params.from_ms.is_some_and(|from_ms| from_ms > START_MAX_MS) {
         return Err(Problem::edge(EdgeCode::BadRequest).with_field("from_ms", "must be before the year 10000"));
+    }
+    if !matches!(params.state.as_deref(), None | Some("live" | "scheduled")) {
+        return Err(Problem::edge(EdgeCode::BadRequest).with_field("state", "live or scheduled"));
     }
     let load = Box::pin(results(&state, &params));
     let cached = state
@@ -222,22 +259,29 @@ async fn results(state: &Arc<PublicPagesState>, params: &ShowSearchQuery) -> Res
         shows,
         lots,
         lot_count: matches.lots.len(),
-        auctions: auction_bodies(state, &matches.auctions).await?,
+        auctions: auction_bodies(state, params, &matches.auctions).await?,
         approximate: matches.is_approximate,
         partial: catalog.is_partial,
     };
     PublicJson::encode(&body).map(Arc::new)
 }
 
-/// The current state of those auctions that are still active.
-async fn auction_bodies(state: &PublicPagesState, ids: &[AuctionId]) -> Result<Vec<AuctionBody>, Problem> {
+/// The current state of those auctions that are still active and pass the filters.
+async fn auction_bodies(
+    state: &PublicPagesState,
+    params: &ShowSearchQuery,
+    ids: &[AuctionId],
+) -> Result<Vec<AuctionBody>, Problem> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }
     let active = state.search.auction_lists.active().await?;
     let views = ids.iter().filter_map(|id| find_active(&active, id));
-    let public = views.filter(|view| !view.is_private()).take(RESULTS_MAX);
-    Ok(public.map(|view| auction_body(&state.routes, view)).collect())
+    let listed = views.filter(|view| !view.is_private() && params.allows_auction(view));
+    Ok(listed
+        .take(RESULTS_MAX)
+        .map(|view| auction_body(&state.routes, view))
+        .collect())
 }
 
 async fn cover(state: &PublicPagesState, auction: &str) -> Option<String> {

@@ -2,7 +2,10 @@
 
 use super::{START_AT_MS, column, create_draft, create_show, send, uncached_edge};
 use reqwest::Method;
-use router_testkit::{fake::Fake, harness::TestEdge};
+use router_testkit::{
+    fake::Fake,
+    harness::{TestEdge, item},
+};
 use serde_json::json;
 
 /// The shows' titles, the lots' ids and the auctions' ids, after `~` if they are approximate.
@@ -89,6 +92,52 @@ async fn only_the_queued_lots_of_listed_shows_are_found() {
         "||",
         "the search of auctions finds titles"
     );
+}
+
+#[tokio::test]
+async fn filters_apply_before_the_results_are_cut_to_sixty() {
+    let kit = uncached_edge(Fake::new()).await;
+    let sora = kit.seller("sora");
+    let show = create_show(
+        &kit,
+        &sora,
+        json!({"title": "Cup night", "start_at_ms": START_AT_MS}),
+        &[],
+    )
+    .await;
+    let mut lots = Vec::new();
+    for number in 1..=62 {
+        let id = format!("cup{number}");
+        let mut draft = item(&id);
+        draft["title"] = json!("Cup");
+        draft["currency"] = json!("KRW");
+        draft["start_price"] = json!(number * 1_000);
+        send(&kit, &sora, Method::POST, "/auctions", draft).await;
+        lots.push(json!({"auction": id}));
+    }
+    for batch in lots.chunks(31) {
+        send(
+            &kit,
+            &sora,
+            Method::POST,
+            &format!("{show}/lot-batches"),
+            json!({"lots": batch}),
+        )
+        .await;
+    }
+    for (params, wanted) in [
+        ("q=cup&currency=KRW&min=61000", "|cup61,cup62|"),
+        ("q=cup&currency=KRW&min=61000&max=61000&state=scheduled", "|cup61|"),
+        ("currency=KRW&min=62000", "|cup62|"),
+        ("q=cup&currency=USD", "||"),
+        ("q=cup&state=live", "||"),
+        ("q=night&state=scheduled", "Cup night||"),
+    ] {
+        assert_eq!(find(&kit, params).await, wanted, "{params}");
+    }
+    let (_, found) = kit.get("/api/v1/search/shows?q=cup&currency=KRW&min=2000").await;
+    assert_eq!(found["lot_count"], 61);
+    assert_eq!(kit.get("/api/v1/search/shows?state=closed").await.0, 400);
 }
 
 #[tokio::test]
