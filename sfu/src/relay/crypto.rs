@@ -13,7 +13,7 @@
 use crate::relay::cipher::{KeyError, KeyLedger, Role, SECRET_LEN, TrunkCipher};
 use crate::relay::receiver::LinkStatus;
 use forward::relay::fec::FecPolicy;
-use forward::relay::path::{Distance, PathEstimator};
+use forward::relay::path::{Distance, PathEstimator, StallHistory};
 use forward::relay::trunk::{FEC_LEASE_MS, Frame};
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -31,7 +31,8 @@ const ASSUMED_RTT_MAX_MS: u64 = 400;
 #[derive(Clone, Copy)]
 pub(crate) struct SilenceLimit {
     pub(crate) base_ms: u64,
-    pub(crate) follows_distance: bool,
+    /// Whether the limit grows with the parent's distance and its recent stalls.
+    pub(crate) is_adaptive: bool,
 }
 
 /// A security association: one pair's cipher and link statistics.
@@ -51,6 +52,7 @@ pub(crate) struct Association {
     /// Time since the last datagram. It is accumulated in capped ticks, so that a stall of this process is not blamed
     /// on the peer.
     idle_ms: u64,
+    stalls: StallHistory,
     /// Authenticated datagrams received.
     received: u64,
     /// A child uses `fec_policy` to decide when to request FEC. A parent sends FEC until `fec_until`.
@@ -73,6 +75,7 @@ impl Association {
             distance: None,
             confirmed: false,
             idle_ms: 0,
+            stalls: StallHistory::default(),
             received: 0,
             fec_policy: FecPolicy::default(),
             fec_until: 0,
@@ -106,6 +109,14 @@ impl Association {
         self.idle_ms = self.idle_ms.saturating_add(passed);
     }
 
+    /// Ends the idle time, when an authenticated datagram has arrived.
+    pub(crate) fn on_datagram(&mut self, now: u64, limit: SilenceLimit) {
+        if self.is_silent(now, self.distance.unwrap_or_default().silence_ms(limit.base_ms)) {
+            self.stalls.record(self.idle_ms, now);
+        }
+        self.idle_ms = 0;
+    }
+
     /// Whether round trip and loss are high enough to request FEC from the parent.
     pub(crate) fn needs_fec(&mut self) -> bool {
         self.fec_policy
@@ -135,8 +146,8 @@ impl Association {
     /// The state of the trunk to this parent.
     pub(crate) fn link_status(&self, now: u64, limit: SilenceLimit) -> LinkStatus {
         let distance = self.distance.unwrap_or_default();
-        let silence_ms = match limit.follows_distance {
-            true => distance.silence_ms(limit.base_ms),
+        let silence_ms = match limit.is_adaptive {
+            true => distance.silence_ms(limit.base_ms).max(self.stalls.silence_ms(now)),
             false => limit.base_ms,
         };
         LinkStatus {
@@ -161,7 +172,6 @@ impl Association {
     pub(crate) fn decrypt<'a>(&mut self, datagram: &'a mut [u8]) -> Option<&'a [u8]> {
         let plain = self.cipher.decrypt(datagram)?;
         self.confirmed = true;
-        self.idle_ms = 0;
         self.received += 1;
         Some(plain)
     }
@@ -299,7 +309,7 @@ mod tests {
 
     const ADAPTIVE: SilenceLimit = SilenceLimit {
         base_ms: 60,
-        follows_distance: true,
+        is_adaptive: true,
     };
 
     /// Runs an hour of keepalives over a path with 1 % loss and `jitter_ms` in each direction, and then none. Returns
@@ -344,11 +354,40 @@ mod tests {
     fn a_lan_and_a_configured_limit_keep_the_base_silence() {
         assert_eq!(watch_keepalives(1, 0, ADAPTIVE).1, 60);
         let configured = SilenceLimit {
-            follows_distance: false,
+            is_adaptive: false,
             ..ADAPTIVE
         };
         let (false_alarms, detected_ms) = watch_keepalives(300, 60, configured);
         assert!(false_alarms > 0 && detected_ms == 60);
+    }
+
+    /// Receives media at `now`, and then nothing for `gap_ms`. Returns whether the parent counted as silent.
+    fn stall(child: &mut Association, now: u64, gap_ms: u64) -> bool {
+        child.on_media_received(now);
+        child.advance(gap_ms);
+        let was_silent = child.link_status(now + gap_ms, ADAPTIVE).is_silent;
+        child.on_datagram(now + gap_ms, ADAPTIVE);
+        was_silent
+    }
+
+    #[test]
+    fn a_parent_that_keeps_stalling_causes_few_failovers() {
+        let (_, mut child) = pair();
+        let gaps_ms = [70, 20, 110, 250, 90, 400, 160].into_iter().cycle();
+        let stalls = (0..600_000).step_by(500).zip(gaps_ms);
+        let failovers = stalls.filter(|(now, gap_ms)| stall(&mut child, *now, *gap_ms));
+        assert_eq!(failovers.count(), 2, "in ten minutes");
+        assert!(stall(&mut child, 600_000, 800), "a failure is still detected");
+        assert!(stall(&mut child, 661_000, 60), "a healthy minute restores the limit");
+    }
+
+    #[test]
+    fn an_outage_and_an_idle_trunk_are_no_stalls() {
+        let (_, mut child) = pair();
+        assert!(stall(&mut child, 0, 1_200));
+        child.advance(500);
+        child.on_datagram(5_000, ADAPTIVE);
+        assert!(stall(&mut child, 6_000, 60));
     }
 
     #[test]
@@ -364,7 +403,7 @@ mod tests {
 
     #[test]
     fn parent_counts_as_silent_only_while_the_trunk_is_active() {
-        let (mut parent, mut child) = pair();
+        let (_, mut child) = pair();
         let advance = |child: &mut Association, at| {
             child.advance(10);
             child.is_silent(at, 60)
@@ -373,9 +412,8 @@ mod tests {
             !(0..20).any(|n| advance(&mut child, n * 10)),
             "no media was ever received"
         );
+        child.on_datagram(200, ADAPTIVE);
         child.on_media_received(200);
-        let mut encrypted = parent.encrypt(&Frame::Keepalive).unwrap();
-        child.decrypt(&mut encrypted).unwrap();
         let silent: Vec<u64> = (21..200)
             .map(|n| n * 10)
             .filter(|at| advance(&mut child, *at))

@@ -94,7 +94,7 @@ impl RelaySocket {
             clocks: ParentClocks::default(),
             silence: SilenceLimit {
                 base_ms: options.trunk_silence.as_millis() as u64,
-                follows_distance: options.adapt_trunk_silence,
+                is_adaptive: options.adapt_trunk_silence,
             },
             active_until_ms: AtomicU64::new(0),
             fec_until_ms: AtomicU64::new(0),
@@ -298,6 +298,7 @@ impl RelaySocket {
             metrics::dropped("trunk_forged");
             return;
         };
+        association.on_datagram(self.clock.ms(), self.silence);
         match (frame, role) {
             (Frame::Ping { sent_ms }, Role::Parent) => {
                 self.send_on(association, &Frame::Pong { sent_ms });

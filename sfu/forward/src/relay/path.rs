@@ -19,6 +19,8 @@ const LOSS_MARGIN_MS: u64 = 40;
 const SILENCE_MAX_MS: u64 = 1_000;
 /// Round trips that a lease renewal may take, with one TCP retransmission in each direction.
 const RENEWAL_ROUND_TRIPS: u64 = 4;
+/// How long a parent's latest stall lengthens the silence timeout.
+const STALL_MEMORY_MS: u64 = 60_000;
 
 /// The latest round trips to one parent.
 #[derive(Clone, Debug, Default)]
@@ -82,6 +84,33 @@ impl Distance {
     /// The lease to request, which is also the timeout of the request.
     pub fn lease_ms(self, base_ms: u64) -> u64 {
         base_ms + RENEWAL_ROUND_TRIPS * self.upper_ms()
+    }
+}
+
+/// The silences after which a parent resumed. A parent that is short of CPU stalls again and again, and so does its
+/// standby on the same machines. Each needless failover costs both more work, and can bring a second copy into a region.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StallHistory {
+    longest_ms: u64,
+    expires_at: u64,
+}
+
+impl StallHistory {
+    /// Records a silence that has ended. One that no timeout would have outlasted was an outage, and is ignored.
+    pub fn record(&mut self, silence_ms: u64, now: u64) {
+        if silence_ms < SILENCE_MAX_MS {
+            self.longest_ms = self.recent_ms(now).max(silence_ms);
+            self.expires_at = now + STALL_MEMORY_MS;
+        }
+    }
+
+    /// The shortest silence timeout that leaves a margin above the recent stalls, or 0 without any.
+    pub fn silence_ms(self, now: u64) -> u64 {
+        (2 * self.recent_ms(now)).min(SILENCE_MAX_MS)
+    }
+
+    fn recent_ms(self, now: u64) -> u64 {
+        if now < self.expires_at { self.longest_ms } else { 0 }
     }
 }
 
