@@ -55,6 +55,10 @@ impl ProtoCodec for AccountCommand {
             }),
             AccountOp::Rename { name } => Pb::Rename(name),
             AccountOp::SetRights { rights } => Pb::SetRights(u32::from(rights.0)),
+            AccountOp::ReplaceRights { expected, rights } => Pb::ReplaceRights(command::ReplaceRights {
+                expected: u32::from(expected.0),
+                rights: u32::from(rights.0),
+            }),
             AccountOp::Ban { reason } => Pb::Ban(command::Ban { reason }),
             AccountOp::Erase => Pb::Erase(command::Erase {}),
             AccountOp::Relate { auction, add, drop } => Pb::Relate(command::Relate {
@@ -97,6 +101,10 @@ impl ProtoCodec for AccountCommand {
             },
             Pb::Rename(name) => AccountOp::Rename { name },
             Pb::SetRights(bits) => AccountOp::SetRights { rights: rights(bits)? },
+            Pb::ReplaceRights(command) => AccountOp::ReplaceRights {
+                expected: rights(command.expected)?,
+                rights: rights(command.rights)?,
+            },
             Pb::Ban(command) => AccountOp::Ban { reason: command.reason },
             Pb::Erase(_) => AccountOp::Erase,
             Pb::Relate(command) => AccountOp::Relate {
@@ -374,6 +382,10 @@ mod tests {
             AccountOp::Link(LinkOp::SetHandle {
                 handle: Some(id("h-ann")),
             }),
+            AccountOp::ReplaceRights {
+                expected: Rights::SELLER,
+                rights: Rights::MODERATOR,
+            },
             AccountOp::Ban { reason: None },
             AccountOp::Ban { reason: Some(text("")) },
             AccountOp::SignOut { session: None },

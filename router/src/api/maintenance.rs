@@ -13,9 +13,9 @@ use axum::{
 };
 use router_core::http::problem::{EdgeCode, Problem};
 
-const RETRY_AFTER_S: u32 = 30;
+const RETRY_AFTER_S: u16 = 30;
 /// Live auctions resume as soon as a migration ends, so a client that waited longer would lose bidding time.
-const MIGRATION_RETRY_AFTER_S: u32 = 1;
+const MIGRATION_RETRY_AFTER_S: u16 = 1;
 const PAGE: &str = "<!doctype html><meta charset=utf-8><meta name=viewport content=\"width=device-width\">\
     <meta http-equiv=refresh content={retry_after_s}><title>Down for maintenance</title>\
     <p lang=en>The site is down for maintenance. This page reloads by itself.\

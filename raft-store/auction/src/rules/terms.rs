@@ -94,6 +94,8 @@ pub struct ValidationError {
     pub constraint: &'static str,
     /// The largest valid value or length, if the field exceeds it.
     pub limit: Option<u64>,
+    /// The smallest valid value or length, if the field is below it.
+    pub minimum: Option<u64>,
 }
 
 /// Maximum length of a title, in characters.
@@ -119,6 +121,7 @@ fn require(field: &'static str, is_valid: bool, constraint: &'static str) -> Res
         field,
         constraint,
         limit: None,
+        minimum: None,
     })
 }
 
@@ -129,7 +132,12 @@ fn require_within(
     constraint: &'static str,
 ) -> Result<(), ValidationError> {
     let limit = Some(*range.end()).filter(|max| value > *max);
-    require(field, range.contains(&value), constraint).map_err(|error| ValidationError { limit, ..error })
+    let minimum = Some(*range.start()).filter(|min| value < *min);
+    require(field, range.contains(&value), constraint).map_err(|error| ValidationError {
+        limit,
+        minimum,
+        ..error
+    })
 }
 
 impl Definition {

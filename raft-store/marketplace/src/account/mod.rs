@@ -179,6 +179,13 @@ pub enum AccountOp {
         /// The subscription. `None` removes it.
         to: Option<PushSubscription>,
     },
+    /// A compare-and-set of the user's rights (operators only). It needs cluster version 9.
+    ReplaceRights {
+        /// The rights that the operator saw.
+        expected: Rights,
+        /// The complete set. `MEMBER` is always added.
+        rights: Rights,
+    },
 }
 
 impl AccountOp {
@@ -187,7 +194,7 @@ impl AccountOp {
     pub fn is_in_first_version(&self) -> bool {
         !matches!(
             self,
-            AccountOp::Relate { .. } | AccountOp::Link(_) | AccountOp::SetPush { .. }
+            AccountOp::Relate { .. } | AccountOp::Link(_) | AccountOp::SetPush { .. } | AccountOp::ReplaceRights { .. }
         )
     }
 }
@@ -210,11 +217,13 @@ pub enum AccountError {
     Taken,
     /// The account has the maximum number of linked identities.
     TooMany,
+    /// The account does not have the expected rights.
+    RightsChanged,
 }
 
 impl AccountError {
     /// Every rejection reason.
-    pub const ALL: [AccountError; 7] = [
+    pub const ALL: [AccountError; 8] = [
         AccountError::NotFound,
         AccountError::SessionEnded,
         AccountError::TokenReused,
@@ -222,6 +231,7 @@ impl AccountError {
         AccountError::TooLong,
         AccountError::Taken,
         AccountError::TooMany,
+        AccountError::RightsChanged,
     ];
 }
 
@@ -267,6 +277,7 @@ impl Account {
             AccountOp::SignOut { session: None } => self.sessions.clear(),
             AccountOp::Rename { name } => self.name.clone_from(name),
             AccountOp::SetRights { rights } => self.rights = Rights::MEMBER.and(*rights),
+            AccountOp::ReplaceRights { expected, rights } => return self.replace_rights(*expected, *rights),
             AccountOp::Ban { reason } => {
                 self.ban_reason.clone_from(reason);
                 if reason.is_some() {
@@ -305,6 +316,16 @@ impl Account {
             linked: BTreeMap::new(),
             handle: None,
         }
+    }
+
+    /// A repeat finds the new rights, and succeeds too.
+    fn replace_rights(&mut self, expected: Rights, rights: Rights) -> Result<(), AccountError> {
+        let rights = Rights::MEMBER.and(rights);
+        if self.rights != expected && self.rights != rights {
+            return Err(AccountError::RightsChanged);
+        }
+        self.rights = rights;
+        Ok(())
     }
 
     fn relate(&mut self, auction: &Id, add: Relations, drop: Relations, now: u64) {

@@ -103,6 +103,19 @@ fn ban_survives_erasure() {
 }
 
 #[test]
+fn rights_are_replaced_only_if_they_are_as_expected() {
+    let mut accounts = Accounts::default();
+    let expected = apply(&mut accounts, 0, sign_in("s")).unwrap().rights;
+    let replace = |rights| AccountOp::ReplaceRights { expected, rights };
+    apply(&mut accounts, 1, replace(Rights::SELLER)).unwrap();
+    let repeated = apply(&mut accounts, 2, replace(Rights::SELLER)).unwrap();
+    let stale = apply(&mut accounts, 3, replace(Rights::OPERATOR));
+    assert_eq!(stale, Err(AccountError::RightsChanged));
+    assert_eq!(repeated.rights, Rights::MEMBER.and(Rights::SELLER));
+    assert_eq!(accounts.get(&id("m-ann")).unwrap().rights, repeated.rights);
+}
+
+#[test]
 fn revoked_rights_survive_erasure() {
     let mut accounts = Accounts::default();
     let grant = |rights| AccountOp::SetRights { rights };

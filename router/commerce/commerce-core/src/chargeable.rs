@@ -3,6 +3,7 @@
 use crate::{context::Context, ports::Charges};
 use auction::{Currency, Money, Terms, money::MONEY_MAX};
 use commerce_types::error::{Error, Result};
+use std::ops::RangeInclusive;
 
 /// Checks a lot's currency and prices. No sale, not even a second-chance offer, is below the start price, so that price
 /// must reach the processor's minimum even if the reserve does.
@@ -21,7 +22,7 @@ pub fn check_terms(cx: &Context, terms: &Terms) -> Result<()> {
         ("buy_now", terms.buy_now),
     ];
     prices.into_iter().try_for_each(|(field, price)| match price {
-        Some(price) => check(cards, terms.currency, price, field),
+        Some(price) => check(cards, terms.currency, price, chargeable, field),
         None => Ok(()),
     })
 }
@@ -32,18 +33,46 @@ pub fn check_shipping_rate(cx: &Context, currency: Currency, fee: Money, additio
         return Ok(());
     };
     let chargeable = chargeable_amount(cards, currency, "shipping.currency")?;
-    check(cards, currency, fee.max(chargeable), "shipping.fee")?;
+    check(cards, currency, fee.max(chargeable), chargeable, "shipping.fee")?;
     check(
         cards,
         currency,
         additional_fee.max(chargeable),
+        chargeable,
         "shipping.additional_fee",
     )
 }
 
-fn check(cards: &dyn Charges, currency: Currency, amount: Money, field: &str) -> Result<()> {
-    let checked = cards.check_amount(currency, amount);
-    checked.map_err(|why| Error::invalid(field, why))
+/// The prices that the processor can charge. `None` without a processor, or if it does not take the currency.
+#[must_use]
+pub fn price_range(cx: &Context, currency: Currency) -> Option<RangeInclusive<Money>> {
+    let cards = cx.ports.payments.charges()?;
+    let chargeable = chargeable_amount(cards, currency, "currency").ok()?;
+    let is_accepted = |amount| cards.check_amount(currency, amount).is_ok();
+    Some(nearest_accepted(0, chargeable, is_accepted)..=nearest_accepted(MONEY_MAX + 1, chargeable, is_accepted))
+}
+
+/// A refusal names the bound that lies between `amount` and `chargeable`, which the processor accepts.
+fn check(cards: &dyn Charges, currency: Currency, amount: Money, chargeable: Money, field: &str) -> Result<()> {
+    cards.check_amount(currency, amount).map_err(|why| {
+        let bound = nearest_accepted(amount, chargeable, |amount| {
+            cards.check_amount(currency, amount).is_ok()
+        });
+        Error::invalid(field, why).outside(amount, bound..=bound)
+    })
+}
+
+/// Bisects for the accepted amount that is nearest to a refused one. The accepted amounts form one range.
+fn nearest_accepted(mut refused: Money, mut accepted: Money, is_accepted: impl Fn(Money) -> bool) -> Money {
+    while refused.abs_diff(accepted) > 1 {
+        let middle = refused.midpoint(accepted);
+        if is_accepted(middle) {
+            accepted = middle;
+        } else {
+            refused = middle;
+        }
+    }
+    accepted
 }
 
 /// The smallest power of ten that the processor can charge. If there is none, the currency is at fault.
@@ -51,5 +80,19 @@ fn chargeable_amount(cards: &dyn Charges, currency: Currency, field: &str) -> Re
     let mut powers = (0..=MONEY_MAX.ilog10()).map(|exponent| 10_u64.pow(exponent));
     let amount = powers.find(|amount| cards.check_amount(currency, *amount).is_ok());
     let amount = amount.unwrap_or(1);
-    check(cards, currency, amount, field).map(|()| amount)
+    let checked = cards.check_amount(currency, amount);
+    checked.map(|()| amount).map_err(|why| Error::invalid(field, why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bisection_finds_both_ends_of_the_range() {
+        let is_accepted = |amount| (50..=99_999_999).contains(&amount);
+        for (refused, bound) in [(0, 50), (49, 50), (100_000_000, 99_999_999), (MONEY_MAX, 99_999_999)] {
+            assert_eq!(nearest_accepted(refused, 100, is_accepted), bound);
+        }
+    }
 }

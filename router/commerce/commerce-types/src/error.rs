@@ -1,6 +1,6 @@
 //! The errors of commerce operations, and of calls to a payment provider.
 
-pub use site_types::error::{Cause, Error, Result, ShowRefusal, no_such_show};
+pub use site_types::error::{Cause, Error, Result, ShowRefusal, check_range, no_such_show};
 
 /// Why a provider call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

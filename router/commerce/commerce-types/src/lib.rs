@@ -19,4 +19,4 @@ pub mod saved_methods;
 pub mod shipping;
 pub mod tax;
 
-pub use site_types::ids;
+pub use site_types::{etag, ids};

@@ -5,6 +5,7 @@
 use crate::ids::ShowId;
 use auction::Reason;
 use serde::{Deserialize, Serialize};
+use std::ops::RangeInclusive;
 
 /// The result of an operation.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -41,6 +42,9 @@ pub enum Error {
         field: String,
         /// What is wrong with it.
         why: String,
+        /// The bound that its value or length violates.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        bound: Option<Bound>,
     },
     /// A quota or a size limit would be exceeded.
     #[error("{0}")]
@@ -79,6 +83,41 @@ pub enum Error {
         /// The largest value that the rule allows.
         limit: Option<u64>,
     },
+    /// The record is not the version that the request names in `If-Match`.
+    #[error("the record has changed since it was read")]
+    PreconditionFailed,
+}
+
+/// One end of a field's range, in the unit of that field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Bound {
+    /// The smallest value or length that is accepted.
+    AtLeast(u64),
+    /// The largest value or length that is accepted.
+    AtMost(u64),
+}
+
+impl Bound {
+    /// The end of `range` that `value` violates, if any.
+    #[must_use]
+    pub fn violated(value: u64, range: &RangeInclusive<u64>) -> Option<Bound> {
+        match value {
+            _ if value < *range.start() => Some(Bound::AtLeast(*range.start())),
+            _ if value > *range.end() => Some(Bound::AtMost(*range.end())),
+            _ => None,
+        }
+    }
+}
+
+/// Refuses a number that is out of its range.
+pub fn check_range(field: &str, value: u64, range: RangeInclusive<u64>) -> Result<()> {
+    let why = match Bound::violated(value, &range) {
+        None => return Ok(()),
+        Some(_) if *range.start() == 0 => format!("must be at most {}", range.end()),
+        Some(_) => format!("must be from {} to {}", range.start(), range.end()),
+    };
+    Err(Error::invalid(field, why).outside(value, range))
 }
 
 /// Tells apart refusals that share a problem code and a field. The serialized names are part of the HTTP API.
@@ -113,11 +152,15 @@ pub enum Cause {
     ReservedForBidders,
     /// The bearer token has expired.
     TokenExpired,
+    /// An erasure waits until the account no longer leads a live auction.
+    EraseLeading,
+    /// An operator cannot ban their own account.
+    OwnAccount,
 }
 
 impl Cause {
     /// Every cause, for the API's description.
-    pub const ALL: [Cause; 14] = [
+    pub const ALL: [Cause; 16] = [
         Cause::RefundLimit,
         Cause::NoDebt,
         Cause::DebtByStaff,
@@ -132,6 +175,8 @@ impl Cause {
         Cause::TooManyPhotos,
         Cause::ReservedForBidders,
         Cause::TokenExpired,
+        Cause::EraseLeading,
+        Cause::OwnAccount,
     ];
 }
 
@@ -174,7 +219,33 @@ impl Error {
         Error::Invalid {
             field: field.into(),
             why: why.into(),
+            bound: None,
         }
+    }
+
+    /// Adds to an invalid field the smallest value or length that is accepted.
+    #[must_use]
+    pub fn at_least(self, minimum: u64) -> Error {
+        self.with_bound(Some(Bound::AtLeast(minimum)))
+    }
+
+    /// Adds to an invalid field the largest value or length that is accepted.
+    #[must_use]
+    pub fn at_most(self, limit: u64) -> Error {
+        self.with_bound(Some(Bound::AtMost(limit)))
+    }
+
+    /// Adds to an invalid field the end of `range` that its value or length violates, if any.
+    #[must_use]
+    pub fn outside(self, value: u64, range: RangeInclusive<u64>) -> Error {
+        self.with_bound(Bound::violated(value, &range))
+    }
+
+    fn with_bound(mut self, violated: Option<Bound>) -> Error {
+        if let Error::Invalid { bound, .. } = &mut self {
+            *bound = violated;
+        }
+        self
     }
 
     /// Names the rule that refused.
@@ -201,6 +272,12 @@ impl Error {
     #[must_use]
     pub fn rejected(reason: Reason) -> Error {
         Error::Rejected(reason.number())
+    }
+
+    /// Whether the caller lacks the right to the action. Such a caller must not learn whether a tag is current.
+    #[must_use]
+    pub fn is_denial(&self) -> bool {
+        matches!(self, Error::Forbidden(_) | Error::NotFound(_) | Error::NotSold)
     }
 
     /// Whether the error is temporary, so that the same request may succeed later.

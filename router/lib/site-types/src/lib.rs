@@ -2,5 +2,6 @@
 
 pub mod destination;
 pub mod error;
+pub mod etag;
 pub mod ids;
 pub mod notices;

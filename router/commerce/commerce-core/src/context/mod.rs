@@ -3,6 +3,7 @@
 //! Forwarding only saves round trips. An operation is correct on any node, because its commit is conditional on the
 //! partition's head record.
 
+mod conditional;
 mod finished_jobs;
 mod group_commit;
 mod locals;
@@ -14,6 +15,7 @@ pub mod site;
 mod tests;
 mod transaction;
 
+pub use conditional::Conditional;
 pub use locals::NodeLocals;
 pub use restore::Restore;
 pub use transaction::PartitionHead;

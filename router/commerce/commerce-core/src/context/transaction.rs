@@ -250,6 +250,11 @@ impl<'a> Transaction<'a> {
         jobs
     }
 
+    /// Whether this transaction changes any record.
+    pub(super) fn has_writes(&self) -> bool {
+        !(self.writes.is_empty() && self.cleared.is_empty() && self.foreign_writes.is_empty())
+    }
+
     /// Whether this transaction creates or replaces a record.
     pub(crate) fn puts(&self, kind: &'static str, name: String) -> bool {
         let write = self.writes.get(&(kind, name));

@@ -45,10 +45,7 @@ async fn status_of(cx: &Context, user: &Id) -> Result<SellerStatus> {
 #[erased::boxed]
 pub async fn record_appointment(cx: &Context, seller: &Id, user: &Id) -> Result<()> {
     if status_of(cx, user).await?.has_left(cx, user).await? {
-        return Err(Error::Invalid {
-            field: "user".into(),
-            why: "the account was deleted".into(),
-        });
+        return Err(Error::invalid("user", "the account was deleted"));
     }
     let appointment = Appointment { seller: seller.clone() };
     cx.records.put(user, seller.as_str(), &appointment).await

@@ -64,10 +64,9 @@ impl ChangeList {
         match &self.entry {
             ListEntry::Word(_) if lists.moderators.contains(&self.by) => Ok(()),
             _ if self.by != self.seller => Err(Error::Forbidden("only the seller may change this list".into())),
-            ListEntry::Barred(user) | ListEntry::Moderator(user) if *user == self.seller => Err(Error::Invalid {
-                field: "value".into(),
-                why: "must not be the seller".into(),
-            }),
+            ListEntry::Barred(user) | ListEntry::Moderator(user) if *user == self.seller => {
+                Err(Error::invalid("value", "must not be the seller"))
+            }
             _ => Ok(()),
         }
     }

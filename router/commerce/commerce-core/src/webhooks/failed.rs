@@ -128,13 +128,6 @@ async fn read_after(cx: &Context, list: &Id, after: Option<&str>) -> Result<Vec<
     cx.records.list(list, page).await
 }
 
-fn invalid(field: &str, why: &str) -> Error {
-    Error::Invalid {
-        field: field.into(),
-        why: why.into(),
-    }
-}
-
 /// Reads a page of one shard's entries, and the next cursor. A cursor is the shard's number and the last name.
 async fn read_page(cx: &Context, cursor: Option<&str>) -> Result<(Vec<FailedDelivery>, Option<String>)> {
     let shards = 1..=cx.ports.cluster.shard_count();
@@ -143,7 +136,7 @@ async fn read_page(cx: &Context, cursor: Option<&str>) -> Result<(Vec<FailedDeli
         let shard = shard.parse::<u32>().ok().filter(|shard| shards.contains(shard))?;
         Some((shard, shard_partition(shard)?, after))
     };
-    let (shard, list, after) = parse().ok_or_else(|| invalid("cursor", "must be a previous page's next"))?;
+    let (shard, list, after) = parse().ok_or_else(|| Error::invalid("cursor", "must be a previous page's next"))?;
     let entries = read_after(cx, &list, Some(after)).await?;
     let next = match entries.get(PAGE_SIZE - 1) {
         Some(last) => Some(format!("{shard}.{}", last.name)),
@@ -198,7 +191,7 @@ pub async fn replay(cx: &Context, request: &WebhookReplay) -> Result<WebhookRepl
     let endpoints = cx.ports.webhooks.endpoints();
     let to = endpoints.iter().find(|known| Some(&known.id) == request.to.as_ref());
     if request.to.is_some() && to.is_none() {
-        return Err(invalid("to", "must be the id of a configured endpoint"));
+        return Err(Error::invalid("to", "must be the id of a configured endpoint"));
     }
     let (entries, next) = read_nonempty_page(cx, request.cursor.as_deref()).await?;
     let excludes = |filter: Option<&str>, id: &str| filter.is_some_and(|wanted| wanted != id);

@@ -7,6 +7,7 @@
 //! read versions.
 
 use axum::http::{HeaderMap, HeaderName, header};
+use site_types::etag::Precondition;
 
 /// What Apache httpd appends to a tag when it compresses, instead of marking it as weak.
 const CODING_SUFFIXES: [&str; 2] = ["-gzip", "-br"];
@@ -43,6 +44,17 @@ pub fn etag_matches(headers: &HeaderMap, current: &str) -> bool {
         let suffix = tag.opaque.strip_prefix(current);
         tag.opaque == "*" || suffix.is_some_and(|suffix| suffix.is_empty() || CODING_SUFFIXES.contains(&suffix))
     })
+}
+
+/// The condition of `If-Match`. A malformed header matches nothing.
+pub(super) fn precondition(headers: &HeaderMap) -> Precondition {
+    let tags: Vec<String> = header_tags(headers, header::IF_MATCH)
+        .map(|tag| tag.opaque.into())
+        .collect();
+    if !headers.contains_key(header::IF_MATCH) || tags.iter().any(|tag| tag == "*") {
+        return Precondition::default();
+    }
+    Precondition::one_of(tags)
 }
 
 /// Whether `If-Range` is absent or names the current tag. A weak tag does not count, because offsets depend on bytes.

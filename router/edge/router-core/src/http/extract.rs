@@ -1,7 +1,8 @@
-//! Axum extractors for the client address, auction id, idempotency key, query string and JSON body. All reject with a
-//! [`Problem`].
+//! Axum extractors for the client address, auction id, idempotency key, `If-Match`, query string and JSON body. All
+//! reject with a [`Problem`].
 
 use super::{
+    etag,
     problem::{EdgeCode, Problem},
     trusted_proxies::Proxies,
 };
@@ -13,6 +14,7 @@ use axum::{
     http::{HeaderMap, header, request::Parts},
 };
 use serde::de::DeserializeOwned;
+use site_types::etag::Precondition;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use utoipa::ToSchema;
 
@@ -77,8 +79,19 @@ impl<S: Send + Sync> FromRequestParts<S> for IdempotencyKey {
             return Ok(IdempotencyKey(None));
         };
         let id = value.to_str().ok().and_then(Id::parse);
-        let invalid = || Problem::reason(Reason::Invalid).with_detail("Idempotency-Key: 1 to 64 of A-Z a-z 0-9 _ -");
+        let invalid = || Problem::reason(Reason::Invalid).with_field("Idempotency-Key", "1 to 64 of A-Z a-z 0-9 _ -");
         id.map(|id| IdempotencyKey(Some(id))).ok_or_else(invalid)
+    }
+}
+
+/// The condition of `If-Match`. Without the header it allows any version.
+pub struct IfMatch(pub Precondition);
+
+impl<S: Send + Sync> FromRequestParts<S> for IfMatch {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<IfMatch, Problem> {
+        Ok(IfMatch(etag::precondition(&parts.headers)))
     }
 }
 
@@ -208,9 +221,10 @@ fn parse_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
             |_| Problem::edge(EdgeCode::BadRequest).with_detail("the body must be a JSON object"),
         ));
     }
-    serde_json::from_slice(bytes)
-        .or_else(|error| serde_json::from_slice(&strip_zero_fractions(bytes)).map_err(|_| error))
-        .map_err(|error| Problem::json(&error))
+    serde_json::from_slice(bytes).or_else(|_| {
+        let stripped = strip_zero_fractions(bytes);
+        serde_json::from_slice(&stripped).map_err(|error| Problem::in_body(&error, &stripped))
+    })
 }
 
 /// Converts a malformed query string into a problem response.

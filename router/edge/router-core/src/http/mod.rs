@@ -12,4 +12,4 @@ pub mod static_files;
 pub mod text;
 pub mod trusted_proxies;
 
-pub use extract::{AuctionPath, IdempotencyKey, Json, Peer, RenamedJson, query};
+pub use extract::{AuctionPath, IdempotencyKey, IfMatch, Json, Peer, RenamedJson, query};

@@ -4,6 +4,7 @@
 //! such as addresses, error chains or tokens.
 
 mod codes;
+mod json_path;
 mod operations;
 mod responses;
 
@@ -19,7 +20,7 @@ pub use codes::{EdgeCode, ProblemCode};
 pub use responses::Problems;
 use serde::Serialize;
 pub use site_types::error::Cause;
-use std::fmt::Display;
+use std::{fmt::Display, num::NonZeroU32};
 use utoipa::{
     ToSchema,
     openapi::{Object, ObjectBuilder, Type},
@@ -61,10 +62,14 @@ pub struct Problem {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub field: Option<Box<str>>,
-    /// The largest amount, count or length that would have been accepted.
+    /// The largest amount, count or length that would have been accepted, in the unit of `field`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub limit: Option<Box<u64>>,
+    /// The smallest amount, count or length that would have been accepted. It is 1 for a required text that is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<u64>)]
+    pub minimum: Option<Box<u64>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(schema_with = cause_schema)]
     pub cause: Option<Cause>,
@@ -77,9 +82,10 @@ pub struct Problem {
     pub verdict: Option<Box<VerdictBody>>,
     /// For `busy`: milliseconds to wait before retrying with the same id.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub retry_after_ms: Option<u32>,
+    #[schema(value_type = Option<u32>)]
+    pub retry_after_ms: Option<NonZeroU32>,
     #[serde(skip)]
-    pub retry_after_s: Option<u32>,
+    pub retry_after_s: Option<u16>,
 }
 
 // Nearly every function of the edge returns a `Problem`, so its rare members are boxed.
@@ -90,6 +96,10 @@ fn cause_schema() -> Object {
     let description = "Which rule refused, where several share a `code` and a `field`. Later releases add values.";
     let schema = ObjectBuilder::new().schema_type(Type::String);
     schema.enum_values(Some(names)).description(Some(description)).build()
+}
+
+fn whole_seconds(wait_ms: u64) -> u16 {
+    u16::try_from(wait_ms.div_ceil(1000).max(1)).unwrap_or(u16::MAX)
 }
 
 impl Problem {
@@ -104,6 +114,7 @@ impl Problem {
             detail: None,
             field: None,
             limit: None,
+            minimum: None,
             cause: None,
             code,
             ko,
@@ -129,6 +140,7 @@ impl Problem {
             detail: None,
             field: None,
             limit: None,
+            minimum: None,
             cause: None,
             code: reason.code(),
             ko: reason.korean(),
@@ -157,7 +169,7 @@ impl Problem {
     /// 429, with `Retry-After`.
     pub fn rate(wait_ms: u64) -> Problem {
         Problem {
-            retry_after_s: Some(wait_ms.div_ceil(1000).max(1) as u32),
+            retry_after_s: Some(whole_seconds(wait_ms)),
             ..Problem::reason(Reason::Rate)
         }
     }
@@ -191,6 +203,11 @@ impl Problem {
         self
     }
 
+    pub fn with_minimum(mut self, minimum: usize) -> Problem {
+        self.minimum = Some(Box::new(minimum as u64));
+        self
+    }
+
     pub fn with_cause(mut self, cause: Cause) -> Problem {
         self.cause = Some(cause);
         self
@@ -204,6 +221,14 @@ impl Problem {
             Problem::reason(Reason::Invalid).with_detail(error.to_string())
         } else {
             Problem::edge(EdgeCode::BadRequest).with_detail(error.to_string())
+        }
+    }
+
+    /// Like [`Problem::json`], and names the field of `body` that has a wrong value, is missing or is unknown.
+    pub fn in_body(error: &serde_json::Error, body: &[u8]) -> Problem {
+        Problem {
+            field: json_path::of_error(error, body).map(Into::into),
+            ..Problem::json(error)
         }
     }
 }
@@ -223,6 +248,7 @@ impl From<ValidationError> for Problem {
     fn from(error: ValidationError) -> Problem {
         Problem {
             limit: error.limit.map(Box::new),
+            minimum: error.minimum.map(Box::new),
             ..Problem::reason(Reason::Invalid).with_field(error.field, error.constraint)
         }
     }
@@ -231,8 +257,8 @@ impl From<ValidationError> for Problem {
 impl From<admission::Busy> for Problem {
     fn from(busy: admission::Busy) -> Problem {
         Problem {
-            retry_after_ms: Some(busy.retry_after_ms),
-            retry_after_s: Some(busy.retry_after_ms.div_ceil(1000)),
+            retry_after_ms: NonZeroU32::new(busy.retry_after_ms.max(1)),
+            retry_after_s: Some(whole_seconds(busy.retry_after_ms.into())),
             ..Problem::edge(EdgeCode::Busy)
         }
     }

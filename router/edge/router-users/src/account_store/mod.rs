@@ -78,6 +78,7 @@ pub fn to_problem(refusal: account::AccountError) -> Problem {
         account::AccountError::Banned => Problem::edge(EdgeCode::Blocked),
         account::AccountError::TooLong => Problem::edge(EdgeCode::TooLarge),
         account::AccountError::Taken => Problem::edge(EdgeCode::IdentityTaken),
+        account::AccountError::RightsChanged => commerce_types::error::Error::PreconditionFailed.into(),
         account::AccountError::TooMany => {
             let most = format!("at most {} linked identities", account::LINKS_MAX);
             Problem::reason(Reason::Invalid).with_detail(most)

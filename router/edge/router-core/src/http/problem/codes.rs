@@ -71,6 +71,7 @@ codes! {
     ConsentRequired = FORBIDDEN, "consent_required", "Reload the page and accept the current terms first.", "페이지를 새로고침한 뒤 최신 약관에 동의해 주세요.", "The seller must accept the site's documents with `POST /api/v1/me/consents`.", CheckState;
     JobNotFound = NOT_FOUND, "no_work", "There is no such job.", "해당 작업이 없습니다.", "No image or video with this id is being processed.", CheckState;
     JobNotFailed = CONFLICT, "not_given_up", "This job has finished or was rejected, so it cannot be retried.", "이미 끝난 작업이라 다시 시도할 것이 없습니다.", "Only a job that has exhausted its attempts can be retried.", Stop;
+    Replaced = CONFLICT, "replaced", "This broadcast was replaced or stopped.", "다른 방송으로 교체되었거나 중지된 방송입니다.", "Another publisher has taken over the stream, or the seller has stopped it.", Stop;
 }
 
 /// What a client should do after an error.

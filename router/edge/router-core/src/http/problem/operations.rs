@@ -2,7 +2,8 @@
 
 use crate::http::problem::{EdgeCode, Problem};
 use auction::Reason;
-use site_types::error::{Error, ShowRefusal};
+use axum::http::StatusCode;
+use site_types::error::{Bound, Error, ShowRefusal};
 
 impl From<Error> for Problem {
     fn from(error: Error) -> Problem {
@@ -14,7 +15,15 @@ impl From<Error> for Problem {
                     ..Problem::from(Error::clone(error))
                 };
             }
-            Error::Invalid { field, why } => return Problem::reason(Reason::Invalid).with_field(field, why),
+            Error::Invalid { field, why, bound } => {
+                let mut problem = Problem::reason(Reason::Invalid).with_field(field, why);
+                match bound {
+                    Some(Bound::AtLeast(minimum)) => problem.minimum = Some(Box::new(*minimum)),
+                    Some(Bound::AtMost(limit)) => problem.limit = Some(Box::new(*limit)),
+                    None => {}
+                }
+                return problem;
+            }
             Error::NotSold => return Problem::edge(EdgeCode::NotSold),
             Error::Declined => return Problem::edge(EdgeCode::Declined),
             Error::DiskFull => return Problem::disk_full(),
@@ -31,6 +40,10 @@ impl From<Error> for Problem {
             Error::Forbidden(_) => Problem::reason(Reason::Auth),
             Error::WrongState(_) | Error::PaymentPageOpen => Problem::reason(Reason::WrongPhase),
             Error::Stale(_) => Problem::reason(Reason::Stale),
+            Error::PreconditionFailed => Problem {
+                status: StatusCode::PRECONDITION_FAILED.as_u16(),
+                ..Problem::reason(Reason::Stale)
+            },
             Error::Limit(_) => Problem::reason(Reason::Limit),
             Error::NewerFormat(_) | Error::Corrupt(_) | Error::Unbalanced(_) => Problem::edge(EdgeCode::Unavailable),
             Error::Unavailable(_) => Problem {
