@@ -14,10 +14,11 @@ use tokio::sync::watch;
 
 /// Seed of the network emulator.
 const SEED: u64 = 5;
-/// Concurrent streams, each of about 100 packets a second.
-const AUCTIONS: usize = 8;
+/// Concurrent streams, each of about 100 packets a second. Their unoptimised clients share the relay's threads. With
+/// too many the relay falls behind, and the origin rightly treats that as congestion and stops repairing.
+const AUCTIONS: usize = 3;
 /// Frames that each viewer waits for.
-const FRAMES: u64 = 200;
+const FRAMES: u64 = 450;
 
 /// Substitutes proxy addresses for the trunk addresses, one for each direction.
 struct Link {
