@@ -3,11 +3,11 @@
 use crate::guests::ClientFactory;
 use crate::processor::SimulatedProcessor;
 use crate::simulated::SimulatedServices;
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use client::{Role, Session};
 use fake_login::{FakeLogin, Persona};
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,8 +57,23 @@ impl Sellers {
         format!("seller:{name}:{}", self.run_id)
     }
 
-    /// Signs a seller in to their account, which is then ready for payouts, or else as a new guest.
+    /// Signs a seller in, and accepts the terms that a visitor may have published.
     pub(crate) async fn sign_in(&self, name: &str) -> Result<Session> {
+        let seller = self.open_session(name).await?;
+        let consents = self.call(&seller, Method::GET, "me/consents", None).await?;
+        let pending = consents["pending"].as_array().into_iter().flatten();
+        let versions: Map<String, Value> = pending
+            .filter_map(|entry| Some((entry["document"].as_str()?.to_owned(), entry["version"].clone())))
+            .collect();
+        if !versions.is_empty() {
+            self.call(&seller, Method::POST, "me/consents", Some(versions.into()))
+                .await?;
+        }
+        Ok(seller)
+    }
+
+    /// Signs a seller in to their account, which is then ready for payouts, or else as a new guest.
+    async fn open_session(&self, name: &str) -> Result<Session> {
         let services = self.services.as_deref();
         let Some((services, login)) = services.and_then(|all| Some((all, all.login.as_ref()?))) else {
             return self.clients.sign_in(name, Role::Seller).await;
@@ -128,6 +143,7 @@ impl Sellers {
         &urls[rand::random_range(0..urls.len())]
     }
 
+    /// Calls the API at the first node that is running.
     pub(crate) async fn call(
         &self,
         seller: &Session,
@@ -135,13 +151,19 @@ impl Sellers {
         path: &str,
         body: Option<Value>,
     ) -> Result<Value> {
-        let mut request = self.http.request(method, format!("{}/api/v1/{path}", self.any_node()));
-        if let Some(body) = &body {
-            request = request.json(body);
+        for node in self.clients.urls() {
+            let mut request = self.http.request(method.clone(), format!("{node}/api/v1/{path}"));
+            if let Some(body) = &body {
+                request = request.json(body);
+            }
+            let response = match request.bearer_auth(&seller.token).send().await {
+                Err(error) if error.is_connect() => continue,
+                response => response?,
+            };
+            let (status, body) = (response.status(), response.json::<Value>().await?);
+            ensure!(status.is_success(), "/api/v1/{path} returned {status}: {body}");
+            return Ok(body);
         }
-        let response = request.bearer_auth(&seller.token).send().await?;
-        let (status, body) = (response.status(), response.json::<Value>().await?);
-        ensure!(status.is_success(), "/api/v1/{path} returned {status}: {body}");
-        Ok(body)
+        bail!("no node accepts a connection for /api/v1/{path}")
     }
 }

@@ -145,6 +145,34 @@ test('the console shows the cascade, a rush of bids and a measured kill', { time
   await context.close();
 });
 
+test('a kill is measured after new terms were published, also during a rush', { timeout: 300_000 }, async () => {
+  const edge = act.node(cluster, 2);
+  const admin = (path, options) => fetch(`${cluster.base(edge)}/api/v1/admin/${path}`, options);
+  const experiment = async () => (await cluster.api(edge, '/api/v1/admin/demo')).experiment;
+  const { page, context } = await b.person(chrome, DESKTOP);
+  await page.goto(`${cluster.base(edge)}/cluster`);
+  const [asStaff] = await Promise.all([
+    page.waitForRequest((request) => page.url().includes('/staff') && 'authorization' in request.headers()),
+    page.getByText('Enter as staff').click(),
+  ]);
+  await context.close();
+  const published = await admin('site/documents/terms', {
+    method: 'PUT',
+    headers: { 'Content-Type': 'application/json', Authorization: asStaff.headers().authorization },
+    body: JSON.stringify({ en: 'Be kind.' }),
+  });
+  assert.equal(published.status, 200);
+
+  await admin('demo/rush', { method: 'POST' });
+  await eventually('the rush has started', experiment, (latest) => latest && !latest.node);
+  await admin('demo/kill/3', { method: 'POST' });
+  await eventually('the kill has started', experiment, (latest) => latest.node === 3, EXPERIMENT_MS);
+  const hasEnded = ({ result, error }) => result || error;
+  const { result, error } = await eventually('the kill is measured', experiment, hasEnded, EXPERIMENT_MS);
+  assert.equal(error, null);
+  assert.equal(result.missing, 0);
+});
+
 test("a real node has none of the demo's controls or accounts", { timeout: 120_000 }, async (t) => {
   // A control directory alone must not turn them on.
   const controlDir = mkdtempSync(join(tmpdir(), 'rushroom-control-'));

@@ -95,6 +95,7 @@ impl LoadGenerator {
         let (race, shards) = prepared?;
         let failover = Failover {
             killed_at,
+            was_leader: !shards.is_empty(),
             leaders_moved: self.count_moved_leaders(node, &shards).await?,
         };
         self.finish(race, Some(failover)).await
@@ -161,11 +162,17 @@ impl LoadGenerator {
 
     async fn open_auction(&self, load: &Load, id: &str) -> Result<()> {
         let mut kept = self.seller.lock().await;
-        // After a failure the next experiment signs in again, in case the token has expired.
-        let seller = match kept.take() {
-            Some(seller) => seller,
-            None => self.sellers.sign_in("Load test").await?,
-        };
+        if let Some(seller) = &*kept
+            && self.open_auction_as(seller, load, id).await.is_ok()
+        {
+            return Ok(());
+        }
+        // The token may have expired, or the site may have new terms to accept.
+        let seller = kept.insert(self.sellers.sign_in("Load test").await?);
+        self.open_auction_as(seller, load, id).await
+    }
+
+    async fn open_auction_as(&self, seller: &Session, load: &Load, id: &str) -> Result<()> {
         let api = self.clients.api().with_token(&seller.token);
         let auction = NewAuction {
             id: Some(id.to_owned()),
@@ -180,7 +187,6 @@ impl LoadGenerator {
         };
         api.create(&auction).await.context("creating an auction")?;
         api.start(id).await.context("starting an auction")?;
-        *kept = Some(seller);
         Ok(())
     }
 

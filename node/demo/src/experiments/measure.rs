@@ -11,6 +11,8 @@ use std::time::Instant;
 #[derive(Clone, Copy)]
 pub(super) struct Failover {
     pub(super) killed_at: Instant,
+    /// Whether the node led the auction's shard. Otherwise bidding has no reason to pause.
+    pub(super) was_leader: bool,
     pub(super) leaders_moved: u64,
 }
 
@@ -23,7 +25,8 @@ pub(super) fn summarize(
     let accepted: Vec<&AcceptedBid> = logs.iter().flat_map(|log| &log.accepted).collect();
     let rejected: u64 = logs.iter().flat_map(|log| log.rejected.values()).sum();
     ensure!(!accepted.is_empty(), "no bid was accepted");
-    let pause_ms = failover.map(|failover| pause_ms(&accepted, failover.killed_at));
+    let of_leader = failover.filter(|failover| failover.was_leader);
+    let pause_ms = of_leader.map(|failover| pause_ms(&accepted, failover.killed_at));
     Ok(DemoResult {
         auction,
         bids: accepted.len() as u64 + rejected,
@@ -102,6 +105,7 @@ mod tests {
     fn kill_at(start: Instant, after_ms: u64) -> Option<Failover> {
         Some(Failover {
             killed_at: start + Duration::from_millis(after_ms),
+            was_leader: true,
             leaders_moved: 5,
         })
     }
@@ -119,6 +123,19 @@ mod tests {
             describe(&experiment),
             "kill of node 2: 5 leaders moved, bidding paused for 250 ms, 4 of 6 bids accepted, 0 missing from the history"
         );
+    }
+
+    #[test]
+    fn the_kill_of_a_node_that_leads_nothing_reports_no_pause() {
+        let start = Instant::now();
+        let (logs, history) = race(start, &[(0, 10), (110, 350)]);
+        let failover = Failover {
+            killed_at: start + Duration::from_millis(100),
+            was_leader: false,
+            leaders_moved: 0,
+        };
+        let result = summarize("tea".into(), &logs, &history, Some(failover)).unwrap();
+        assert_eq!((result.leaders_moved, result.pause_ms), (Some(0), None));
     }
 
     #[test]

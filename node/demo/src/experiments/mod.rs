@@ -1,4 +1,5 @@
-//! Runs the console's experiments one at a time: a rush of bids, or a node kill under load.
+//! Runs the console's experiments one at a time: a rush of bids, or a node kill under load. A kill does not wait for
+//! another experiment's measurements, but abandons them.
 //!
 //! A node passes on a request as the empty file `rush` or `kill-ID` in `demo.control_dir`, and serves the outcome from
 //! `status.json` there.
@@ -23,6 +24,8 @@ pub(crate) struct Experiments {
     generator: Arc<LoadGenerator>,
     kill_requests: mpsc::Receiver<KillRequest>,
     running: Option<JoinHandle<Result<DemoResult>>>,
+    /// Whether the running experiment has yet to kill its node.
+    is_kill_pending: bool,
     status: DemoStatus,
 }
 
@@ -43,6 +46,7 @@ impl Experiments {
             generator: Arc::new(LoadGenerator::new(clients, sellers, parse_export, kills)),
             kill_requests,
             running: None,
+            is_kill_pending: false,
             status,
         })
     }
@@ -50,12 +54,14 @@ impl Experiments {
     /// Does what is due without waiting. Returns a line for the terminal when an experiment has ended.
     pub(crate) async fn poll(&mut self, cluster: &Cluster) -> Result<Option<String>> {
         if let Ok(request) = self.kill_requests.try_recv() {
+            self.is_kill_pending = false;
             let node = cluster.nodes.iter().find(|node| node.id == request.node);
             if node.is_some_and(|node| node.signal(Signal::KILL).is_ok()) {
                 let _ = request.killed_at.send(Instant::now());
             }
         }
         if let Some(task) = self.running.take_if(|task| task.is_finished()) {
+            self.is_kill_pending = false;
             let experiment = self.status.experiment.get_or_insert_default();
             match task.await.context("running an experiment")? {
                 Ok(result) => experiment.result = Some(result),
@@ -65,7 +71,7 @@ impl Experiments {
             cluster.publish_status(&self.status)?;
             return Ok(Some(line));
         }
-        if self.running.is_none() {
+        if !self.is_kill_pending {
             self.start_next(cluster)?;
         }
         Ok(None)
@@ -76,11 +82,15 @@ impl Experiments {
         // A request to kill a node that is down is dropped, so that it does not strike after the restart.
         let victim = nodes.find(|node| cluster.take_request(&format!("kill-{}", node.id)) && node.pid().is_some());
         let node = victim.map(|node| node.id);
-        if node.is_none() && !cluster.take_request("rush") {
+        if node.is_none() && (self.running.is_some() || !cluster.take_request("rush")) {
             return Ok(());
+        }
+        if let Some(abandoned) = self.running.take() {
+            abandoned.abort();
         }
         let generator = self.generator.clone();
         self.running = Some(tokio::spawn(async move { generator.run(node).await }));
+        self.is_kill_pending = node.is_some();
         self.status.experiment = Some(DemoExperiment {
             node,
             ..DemoExperiment::default()
