@@ -420,7 +420,7 @@ fn item_media_state(services: &Services, ports: &Ports) -> Arc<ItemMediaState> {
 }
 
 fn leftovers(services: &Services, ports: &Ports) -> Arc<Leftovers> {
-    wire!(Leftovers from services(options, routes, commerce) from ports(orders);
+    wire!(Leftovers from services(options, routes, audit, commerce) from ports(orders);
         webhook_poll_ms: ports.webhooks.poll_ms, waiting_payouts: AtomicUsize::new(0))
 }
 

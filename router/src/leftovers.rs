@@ -3,6 +3,7 @@
 //! Payouts need the provider and addresses expire over months, so the migration waits for neither. These tasks also
 //! cover a cluster that an earlier release has upgraded. They end when the edge is dropped.
 
+use crate::held_money;
 use auction::AuctionId;
 use commerce::{
     Context,
@@ -10,6 +11,7 @@ use commerce::{
 };
 use egress::{Effect, Egress};
 use marketplace::order::{Order, OrderAction, OrderCommand};
+use router_audit::AuditLog;
 use router_core::{options::Options, ports::Orders, routing::ShardRouter, util::ids::system_actor};
 use std::{
     sync::{
@@ -23,6 +25,7 @@ use tokio::time::sleep;
 pub(crate) struct Leftovers {
     pub(crate) options: Arc<Options>,
     pub(crate) routes: Arc<ShardRouter>,
+    pub(crate) audit: AuditLog,
     pub(crate) commerce: Arc<Context>,
     pub(crate) orders: Arc<dyn Orders>,
     pub(crate) webhook_poll_ms: u64,
@@ -58,6 +61,9 @@ impl Leftovers {
         let commerce = Arc::downgrade(&self.commerce);
         let webhook_interval = Duration::from_millis(self.webhook_poll_ms);
         erased::spawn(convert_webhooks(commerce.clone(), webhook_interval));
+        let retry_interval = Duration::from_millis(self.options.intervals.settlement_retry_ms);
+        let audit = self.audit.clone();
+        erased::spawn(held_money::list_in_new_shards(commerce.clone(), audit, retry_interval));
         let address_interval = Duration::from_millis(self.options.intervals.address_sweep_ms);
         erased::spawn(erase_addresses(commerce, address_interval));
     }

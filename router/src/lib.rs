@@ -19,6 +19,7 @@
 mod api;
 mod app_state;
 mod edge;
+mod held_money;
 mod leftovers;
 mod routed_cluster;
 mod stream_access;

@@ -104,7 +104,8 @@ pub(crate) enum WaitingStep {
 pub(crate) struct WaitingAmount {
     step: WaitingStep,
     amount: u64,
-    /// Since when some amount has waited for this step, in Unix milliseconds.
+    /// Since when some amount has waited for this step, in Unix milliseconds. For `release_hold`, the time of the hold
+    /// or the ban.
     since_ms: u64,
 }
 

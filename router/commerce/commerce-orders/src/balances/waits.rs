@@ -3,9 +3,9 @@
 //! The amounts are derived, as the balance's are. The user's [`ExposureBook`] stores only when each wait began.
 
 use super::{
-    CurrencyBalance, Funds, WaitReason, book,
+    CurrencyBalance, Funds, PayoutStanding, WaitReason, book,
     credits::StaffCredits,
-    risk::{ExposureBook, ExposureKey, ReviewExposure},
+    risk::{ExposureBook, ExposureKey, ReviewExposure, is_stopped_by_staff},
     summary, sums,
 };
 use auction::Currency;
@@ -57,7 +57,7 @@ pub struct StaffWait {
     pub step: NextStep,
     /// The amount.
     pub amount: Money,
-    /// The Unix time since which some amount has waited for this step.
+    /// The Unix time since which some amount has waited for this step. Held money waits since the hold or the ban.
     pub since_ms: u64,
 }
 
@@ -78,9 +78,10 @@ fn step_of(reason: WaitReason, pays_sellers: bool) -> Option<NextStep> {
 async fn of_seller(tx: &mut Transaction<'_>, currency: Currency) -> Result<Vec<(NextStep, Money)>> {
     let funds = Funds::read(tx, currency).await?;
     let outlook = sums::outlook(tx, currency).await?;
-    let is_due = !(funds.split.payable + outlook.of(Bucket::Due) + outlook.of(Bucket::Refused)).is_zero();
-    // A sale changes the ledger several times, and seldom has anything due.
-    let destination = match is_due {
+    let due = funds.split.payable + funds.book.totals.credit_paying + outlook.of(Bucket::Due);
+    let is_due = !(due + outlook.of(Bucket::Refused)).is_zero();
+    // A sale changes the ledger several times, and seldom has anything due. A hold or a ban also stops what is not.
+    let destination = match is_due || is_stopped_by_staff(tx).await? {
         true => summary::destination(tx).await?,
         false => Ok(String::new()),
     };
@@ -114,13 +115,17 @@ pub(crate) async fn read(tx: &mut Transaction<'_>, key: &ExposureKey, book: &Exp
         }
     }
     amounts.retain(|_, amount| !amount.is_zero());
-    let now_ms = tx.now_ms();
-    let wait = |(step, amount)| StaffWait {
-        step,
-        amount,
-        since_ms: book.waiting_since_ms.get(&step).copied().unwrap_or(now_ms),
-    };
-    Ok(amounts.into_iter().map(wait).collect())
+    let mut waits = Vec::new();
+    for (step, amount) in amounts {
+        let mut since_ms = book.waiting_since_ms.get(&step).copied().unwrap_or(tx.now_ms());
+        if step == NextStep::ReleaseHold
+            && let Some(hold) = PayoutStanding::read(tx).await?.hold
+        {
+            since_ms = since_ms.min(hold.since_ms);
+        }
+        waits.push(StaffWait { step, amount, since_ms });
+    }
+    Ok(waits)
 }
 
 /// Updates the staff's list if one of the user's waits has begun or ended. Otherwise it writes nothing. The ledger and the
@@ -136,6 +141,21 @@ pub(crate) async fn note_for(tx: &mut Transaction<'_>, key: &ExposureKey) -> Res
     tx.put(&key.book_name(), &book).await?;
     tx.schedule(&ReviewExposure::once(key))?;
     tx.schedule(&ReviewExposure::recurring(key))
+}
+
+/// Moves the start of a wait of the transaction's seller back, if it has that wait.
+pub(crate) async fn backdate(tx: &mut Transaction<'_>, currency: Currency, step: NextStep, at_ms: u64) -> Result<()> {
+    let key = ExposureKey::new(tx.partition(), Party::Seller, currency);
+    let mut book = key.book(tx).await?;
+    if book
+        .waiting_since_ms
+        .get(&step)
+        .is_none_or(|since_ms| *since_ms <= at_ms)
+    {
+        return Ok(());
+    }
+    book.waiting_since_ms.insert(step, at_ms);
+    tx.put(&key.book_name(), &book).await
 }
 
 /// [`note_for`] the transaction's seller.

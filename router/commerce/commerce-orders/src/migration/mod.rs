@@ -9,12 +9,13 @@
 //!   ledgers          raises the orders' format                 payouts   the payouts and refunds that were pending
 //!   exposures        counts old orders for the limits          webhooks  the webhooks that were pending
 //!   order_keys       indexes old orders and ledgers            webhook_events   the events that a state implies
-//!   push             the jobs that sent push messages
+//!   push             the jobs that sent push messages          holds     the money of held and banned sellers
 //! ```
 
 mod convert;
 mod exposures;
 mod formats;
+mod holds;
 mod import;
 mod ledgers;
 mod order_keys;
@@ -26,6 +27,7 @@ mod webhook_events;
 mod webhooks;
 
 pub use formats::{AddressPointer, Fulfillment};
+pub use holds::{BanTimes, list_held_money};
 pub use payouts::{OldOrders, settle_uncleared};
 pub use privacy::erase_expired_checkouts;
 pub use progress::{MigrationProgress, advance, start_jobs};
@@ -42,6 +44,7 @@ use commerce_types::error::Result;
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<Fulfillment>().kind::<AddressPointer>();
     exposures::register(registry);
+    holds::register(registry);
     import::register(registry);
     ledgers::register(registry);
     order_keys::register(registry);

@@ -6,6 +6,7 @@ mod charges;
 mod dishonest;
 mod fees;
 mod flow;
+mod holds;
 mod listing;
 mod outside;
 mod payouts;

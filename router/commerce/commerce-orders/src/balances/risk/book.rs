@@ -155,7 +155,8 @@ impl SellerFunds {
     }
 }
 
-async fn is_stopped_by_staff(tx: &mut Transaction<'_>) -> Result<bool> {
+/// Whether the transaction's seller is held, or banned without a waiver.
+pub(crate) async fn is_stopped_by_staff(tx: &mut Transaction<'_>) -> Result<bool> {
     let standing = PayoutStanding::read(tx).await?;
     let is_banned = SellerStatus::read(tx).await?.is_banned;
     Ok(standing.hold.is_some() || (is_banned && !standing.is_ban_waived))

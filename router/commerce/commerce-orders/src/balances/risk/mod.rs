@@ -8,6 +8,7 @@ mod buyers;
 mod claims;
 mod jobs;
 
+pub(crate) use book::is_stopped_by_staff;
 pub use book::{Exposure, ExposureBook, ExposureKey, Listing};
 pub(crate) use buyers::admit_for_buyer;
 pub use claims::{CountedClaim, HeldOrder};
