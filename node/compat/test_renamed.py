@@ -21,6 +21,11 @@ class Translation(unittest.TestCase):
         with self.assertRaisesRegex(ValueError, "two spellings"):
             self.assert_accepts_only("auctions/jar", {"least": 5, "min_next_bid": 6}, {})
 
+    def test_commission_of_a_sale_that_has_ended(self):
+        ended, paid = ({"state": state, "commission": 5} for state in ("refunded", "paid"))
+        self.assert_accepts_only("orders/jar", ended, ended | {"commission": 0}, {"commission": 5})
+        self.assert_accepts_only("orders/jar", paid, paid, {"commission": 0})
+
     def test_export_keeps_its_names(self):
         self.assert_accepts_only("auctions/jar/export", {"least": 5}, {"least": 5}, {"least": 6})
 

@@ -90,6 +90,8 @@ class Exchange:
             return [f"{label}: status was {self.status}, is {actual.status}: {actual.value}"]
         if self.path == "/api/v1/me/auctions" and actual.value.get("missing"):
             return [f"{label}: the page could not read {actual.value['missing']}"]
+        if self.path == "/api/v1/me/export" and actual.status == 200:
+            actual.value["orders"] = _without_replaced_offers(actual.value["orders"], expected["orders"])
         return [f"{label}: {difference}" for difference in compare(expected, actual.value)]
 
     def _count_other_waits(self, url: str, tokens: dict[str, str]) -> int:
@@ -97,6 +99,13 @@ class Exchange:
         listed = Exchange(self.source, "/api/v1/admin/exposures", self.user).send(url, tokens).value["items"]
         others = [each for each in listed if not each["needs_review"]]
         return sum(any(wait["step"] in COUNTED_STEPS for wait in each.get("waits", [])) for each in others)
+
+
+def _without_replaced_offers(orders: list[dict[str, Any]], recorded: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Up to 0.6.0, an export left out an order whose sale had ended and whose lot had been offered again."""
+    offers = {(order["auction"], order["offer"]) for order in recorded}
+    ended = ("canceled", "refund_due", "refunded")
+    return [order for order in orders if (order["auction"], order["offer"]) in offers or order["state"] not in ended]
 
 
 def _decode(path: str, response: Response) -> Any:

@@ -80,7 +80,20 @@ def _translate(value: Any, path: str) -> Any:
         fields["state"] = _one_of(STAGES[fields.pop("stage")])
     if {"auction", "shipping_fee", "status"} <= fields.keys() and not path.endswith((".csv", "/recap")):
         fields = _order_or_lot(fields)
-    return {name: _translate(field, path) for name, field in fields.items()}
+    return {name: _translate(field, path) for name, field in _corrected(fields, value).items()}
+
+
+def _corrected(fields: Json, recorded: Json) -> Json:
+    """Up to 0.6.0, a sale that had ended still showed its commission, and held money was dated from when it was due."""
+    fields = dict(fields)
+    has_ended = recorded.get("status") == "canceled" or recorded.get("state") in ENDED_STATES
+    if has_ended and isinstance(fields.get("commission"), int):
+        fields["commission"] = 0
+        fields.pop("commission_tax", None)
+    if fields.get("step") == "release_hold":
+        due_ms = fields["since_ms"]
+        fields["since_ms"] = Condition(f"at most {due_ms}", lambda since_ms: since_ms <= due_ms)
+    return fields
 
 
 def _renamed(fields: Json, names: dict[str, str]) -> Json:

@@ -29,7 +29,7 @@ pub use action::{
 pub use apply::{Request, add_line, apply, available_actions, import};
 pub use commerce_types::address::Address;
 pub use fault::{Fault, Incident};
-pub use money::{DebtPaymentTotals, Flow, Receipt, batches, exposure, ledger, outlook};
+pub use money::{BookedAmounts, DebtPaymentTotals, Flow, Receipt, batches, exposure, ledger, outlook};
 pub use records::FINANCIAL_RECORD;
 pub use rules::checkout::Quote;
 pub use rules::tax::TaxBasis;

@@ -21,12 +21,9 @@ pub struct Amounts {
 
 impl Amounts {
     pub(super) fn add_line(&mut self, line: &Line) {
-        let state = line.undisputed_state();
-        if state.is_paid() {
-            self.paid = self.paid.saturating_add((line.total() - line.refunded()).get());
-        } else if !state.is_ended() {
-            self.unpaid = self.unpaid.saturating_add(line.total().get());
-        }
+        let booked = line.booked();
+        self.paid = self.paid.saturating_add((booked.paid - booked.refunded).get());
+        self.unpaid = self.unpaid.saturating_add(booked.due.get());
     }
 }
 

@@ -68,12 +68,9 @@ impl Order {
             if !awaits_checkout(own) {
                 *bill.shipping_fee.get_or_insert(0) += own.shipping_fee.get();
             }
-            match own.undisputed_state() {
-                LineState::Canceled => {}
-                state if state.is_ended() => bill.refunded += own.total().get(),
-                state if state.is_paid() => bill.refunded += own.refunded().get(),
-                _ => bill.due += own.total().get(),
-            }
+            let booked = own.booked();
+            bill.refunded += booked.refunded.get();
+            bill.due += booked.due.get();
             if own.state() == LineState::Disputed {
                 bill.disputed += own.total().excess_over(own.refunded()).get();
             }

@@ -160,12 +160,10 @@ fn post_sale(balances: &mut Balances, order: &Order, at: LineIndex) {
         balances.post(holder, Account::Receivable, funding.amount);
         balances.post(Account::RefundsOwed, holder, returned);
     }
-    if state.is_ended() {
-        return balances.post(Account::Refunds, Account::RefundsOwed, line.total());
-    }
-    balances.post(Account::Refunds, Account::RefundsOwed, line.refunded());
-    balances.post(Account::Commission, Account::CommissionOwed, line.commission());
-    if line.earning.is_some() {
+    let booked = line.booked();
+    balances.post(Account::Refunds, Account::RefundsOwed, booked.refunded);
+    balances.post(Account::Commission, Account::CommissionOwed, booked.commission);
+    if line.earning.is_some() && !state.is_ended() {
         for flow in order.marked_flows(at) {
             balances.post(Account::Debt, Account::Escrow, flow.entitlement());
             balances.post(Account::CommissionOwed, Account::Escrow, flow.fees());

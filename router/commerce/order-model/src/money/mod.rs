@@ -2,6 +2,7 @@
 
 pub mod batches;
 mod bill;
+mod booked;
 mod debt_payment;
 pub mod exposure;
 mod flow;
@@ -14,6 +15,7 @@ mod receipt;
 mod schedule;
 mod tax;
 
+pub use booked::BookedAmounts;
 pub use debt_payment::DebtPaymentTotals;
 pub use flow::Flow;
 pub use receipt::Receipt;

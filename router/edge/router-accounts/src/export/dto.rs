@@ -44,7 +44,7 @@ pub(crate) struct ExportBody {
     consents: Vec<AcceptedDocument>,
     seller_application: Option<ApplicationBody>,
     auctions: Vec<RelatedAuctionBody>,
-    /// Newest first.
+    /// Purchases and sales, newest first. Each offer of a lot is a row.
     orders: Vec<SaleSummary>,
     checkouts: Vec<CheckoutExport>,
     seller_settings: SellerSettings,

@@ -36,7 +36,7 @@ use router_history::{HistoryState, archive_unavailable};
 use router_inbox::{activity, email_settings::EmailSettings};
 use router_orders::{
     aftersale::dto::{OrderMessage, OrderRating},
-    orders::{OrdersState, settings::SellerSettings},
+    orders::{ListScope, OrdersState, SaleSummary, settings::SellerSettings},
     payments_api::{payout_account::PayoutAccountBody, wallet::WalletBody},
 };
 use router_shows::search::{SearchState, scatter_gather::ListReader};
@@ -235,14 +235,12 @@ impl ExportWriter {
 
     async fn orders(&mut self) -> Result<(), Problem> {
         let orders = self.state.orders.clone();
-        let who = self.account.id.clone();
+        let scope = ListScope::Both(self.account.id.clone());
         let mut next = None::<String>;
         self.begin("orders");
         loop {
-            let (rows, more) = orders
-                .sale_summaries(Some(&who), next.as_deref(), Some(PAGE_SIZE))
-                .await?;
-            rows.iter().for_each(|row| self.row(row));
+            let (rows, more) = orders.lines(&scope, next.as_deref(), PAGE_SIZE as usize).await?;
+            rows.iter().for_each(|row| self.row(&SaleSummary::of(row)));
             self.send().await;
             next = more;
             if next.is_none() {

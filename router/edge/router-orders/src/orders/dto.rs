@@ -12,7 +12,7 @@ use auction::{AuctionId, Id};
 use commerce::{
     orders::{
         OrderRef,
-        model::{ActionName, CancelReason, LineState, Role, TransferKind},
+        model::{ActionName, BookedAmounts, CancelReason, LineState, Role, TransferKind},
     },
     ports::cards::{Chargeback, DeclineReason},
 };
@@ -421,7 +421,7 @@ pub struct OrderDetails {
     /// This lot's share of the shipping fee. 0 before checkout.
     pub(super) shipping_fee: u64,
     pub(super) total: u64,
-    /// The operator's share of `amount`, which the seller pays.
+    /// The operator's share of `amount`, which the seller pays once the buyer has paid. 0 if the sale has ended.
     pub(super) commission: u64,
     /// The tax on the commission, which the seller pays too. Absent if there is none, and for the buyer.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -469,6 +469,9 @@ pub struct OrderDetails {
     pub(super) delivered_ms: Option<u64>,
     #[serde(flatten)]
     pub(super) progress: OrderProgress,
+    /// For the exports, whose columns add up to the ledger.
+    #[serde(skip)]
+    pub(super) booked: BookedAmounts,
 }
 
 impl OrderDetails {

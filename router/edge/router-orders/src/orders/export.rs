@@ -18,8 +18,10 @@ use std::sync::Arc;
 
 /// Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
 ///
-/// Amounts are in major units, and times in UTC. `refunded` is all that the buyer was granted back. `payout` is what
-/// the provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
+/// Amounts are in major units, and times in UTC. `price`, `shipping_fee`, `tax` and `total` describe the order in any
+/// state. The other amounts add up to the ledger: `paid` is before refunds, `refunded` is all that the buyer was granted
+/// back, `net_tax` is after refunds, and only a paid sale that has not ended has a `commission`. `payout` is what the
+/// provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
 ///
 /// An apostrophe precedes text that a spreadsheet would evaluate or convert, such as `=1+1` or `04524`. Some programs
 /// show it, so prefer the workbook for spreadsheets and labels.

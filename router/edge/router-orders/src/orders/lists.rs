@@ -158,8 +158,7 @@ impl OrdersState {
     }
 
     /// The summaries of a user's purchases and sales, or of all orders.
-    #[erased::boxed]
-    pub async fn sale_summaries(
+    async fn sale_summaries(
         &self,
         user: Option<&Id>,
         cursor: Option<&str>,
@@ -242,6 +241,24 @@ pub struct SaleSummary {
     to: String,
     /// In minor units.
     amount: u64,
+    /// This lot's share of the shipping fee. 0 before checkout.
+    #[schema(required = false)]
+    shipping_fee: u64,
+    /// The tax on the price and the shipping fee, whether they include it or not.
+    #[schema(required = false)]
+    tax: u64,
+    /// The price, the shipping fee and any tax on top of them.
+    #[schema(required = false)]
+    total: u64,
+    /// What the buyer was charged or has paid, before refunds.
+    #[schema(required = false)]
+    paid: u64,
+    /// All that the buyer was granted back, in part or in full.
+    #[schema(required = false)]
+    total_refunded: u64,
+    /// When the payment arrived, in Unix milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    paid_ms: Option<u64>,
     currency: String,
     state: OrderState,
     /// 1 for the winner, and one more for each second-chance offer.
@@ -251,14 +268,22 @@ pub struct SaleSummary {
 }
 
 impl SaleSummary {
-    fn of(row: &ListedLine) -> SaleSummary {
+    #[must_use]
+    pub fn of(row: &ListedLine) -> SaleSummary {
         let (order, line) = (&row.order, &row.order.lines[row.line]);
+        let booked = line.booked();
         SaleSummary {
             auction: (&line.auction).into(),
             title: line.title.clone(),
             seller: (&order.seller).into(),
             to: (&line.buyer).into(),
             amount: line.price.get(),
+            shipping_fee: line.shipping_fee.get(),
+            tax: line.tax_amount().get(),
+            total: line.total().get(),
+            paid: booked.paid.get(),
+            total_refunded: booked.refunded.get(),
+            paid_ms: order.payment_of(row.line).and_then(|payment| payment.received_ms),
             currency: order.currency.as_str().into(),
             state: line.state().into(),
             offer: line.offer,

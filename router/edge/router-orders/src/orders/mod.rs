@@ -29,7 +29,7 @@ pub(crate) mod staff;
 
 pub(crate) use dto::parse_lots;
 
-pub use lists::SaleSummary;
+pub use lists::{ListScope, SaleSummary};
 pub use render::identity::IdentityCache;
 
 use auction::{AuctionId, Rights};

@@ -172,6 +172,11 @@ impl OrdersState {
         );
         let address = parcel.and_then(|parcel| parcel.address.clone());
         let card = payment.and_then(|payment| payment.facts.card.clone());
+        let booked = line.booked();
+        let (commission, commission_tax) = match booked.due.is_zero() {
+            true => (booked.commission, booked.commission_tax),
+            false => (line.commission(), line.commission_tax()),
+        };
         OrderDetails {
             auction: String::from(&line.auction),
             number: order_number(&line.auction, line.offer),
@@ -189,8 +194,8 @@ impl OrdersState {
             amount: line.price.get(),
             shipping_fee: line.shipping_fee.get(),
             total: line.total().get(),
-            commission: line.commission().get(),
-            commission_tax: Some(line.commission_tax().get()).filter(|tax| *tax > 0 && role != OrderRole::Buyer),
+            commission: commission.get(),
+            commission_tax: Some(commission_tax.get()).filter(|tax| *tax > 0 && role != OrderRole::Buyer),
             tax: OrderTax::of(line),
             refunded: line.refunded().get(),
             chargeback: payment.and_then(|payment| payment.chargeback).map(Into::into),
@@ -209,6 +214,7 @@ impl OrdersState {
             tracking_number: parcel.and_then(|parcel| non_empty(&parcel.tracking_number)),
             shipped_ms: parcel.and_then(|parcel| parcel.shipped_ms),
             delivered_ms: line.delivered_ms,
+            booked,
         }
     }
 

@@ -2,13 +2,13 @@
 
 use super::{Amount, Cell};
 use crate::address::ShippingAddress;
-use crate::orders::dto::{OrderDetails, OrderState};
+use crate::orders::dto::OrderDetails;
 
 /// A column's name, and how to get its cell from an order.
 pub(super) type Column = (&'static str, fn(&OrderDetails) -> Cell);
 
 /// Sellers' scripts may depend on the positions, so add new columns at the end.
-const COLUMNS: [Column; 32] = [
+const COLUMNS: [Column; 34] = [
     ("order_number", |order| text(&order.number)),
     ("date", |order| Cell::Time {
         unix_ms: order.created_ms,
@@ -35,7 +35,7 @@ const COLUMNS: [Column; 32] = [
     ("auction", |order| text(&order.auction)),
     ("combined_with", combined_with),
     ("state", |order| name(order.state)),
-    ("commission", |order| amount(order, order.commission)),
+    ("commission", commission),
     ("refunded", refunded),
     ("processing_fee", processing_fee),
     ("payout", payout),
@@ -45,6 +45,8 @@ const COLUMNS: [Column; 32] = [
     }),
     ("tax", tax),
     ("commission_tax", commission_tax),
+    ("paid", paid),
+    ("net_tax", net_tax),
 ];
 
 pub(in crate::orders) fn header() -> Vec<&'static str> {
@@ -73,10 +75,20 @@ pub(super) fn amount(order: &OrderDetails, minor_units: u64) -> Cell {
     Cell::Amount(Amount::new(minor_units, &order.currency))
 }
 
-/// All that the buyer was granted back: the total if the sale has ended after its payment.
+pub(super) fn paid(order: &OrderDetails) -> Cell {
+    amount(order, order.booked.paid.get())
+}
+
 pub(super) fn refunded(order: &OrderDetails) -> Cell {
-    let is_whole = matches!(order.state, OrderState::RefundDue | OrderState::Refunded);
-    amount(order, if is_whole { order.total } else { order.refunded })
+    amount(order, order.booked.refunded.get())
+}
+
+pub(super) fn commission(order: &OrderDetails) -> Cell {
+    amount(order, order.booked.commission.get())
+}
+
+pub(super) fn net_tax(order: &OrderDetails) -> Cell {
+    amount(order, order.booked.net_tax.get())
 }
 
 pub(super) fn processing_fee(order: &OrderDetails) -> Cell {
@@ -92,7 +104,7 @@ pub(super) fn tax(order: &OrderDetails) -> Cell {
 }
 
 pub(super) fn commission_tax(order: &OrderDetails) -> Cell {
-    amount(order, order.commission_tax.unwrap_or(0))
+    amount(order, order.booked.commission_tax.get())
 }
 
 pub(super) fn payout_status(order: &OrderDetails) -> Cell {

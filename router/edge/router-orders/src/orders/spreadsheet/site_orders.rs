@@ -3,15 +3,15 @@
 use super::{
     Cell,
     sales::{
-        Column, amount, buyer, commission_tax, name, optional, payout, payout_status, processing_fee, refunded, tax,
-        text,
+        Column, amount, buyer, commission, commission_tax, name, net_tax, optional, paid, payout, payout_status,
+        processing_fee, refunded, tax, text,
     },
 };
 use crate::orders::dto::{OrderDetails, OrderTransfer};
 use commerce::orders::model::TransferKind;
 
 /// Operators' scripts may depend on the positions, so add new columns at the end.
-const COLUMNS: [Column; 28] = [
+const COLUMNS: [Column; 30] = [
     ("order_number", |order| text(&order.number)),
     ("date", |order| time(Some(order.created_ms))),
     ("state", |order| name(order.state)),
@@ -23,7 +23,7 @@ const COLUMNS: [Column; 28] = [
     ("shipping_fee", |order| amount(order, order.shipping_fee)),
     ("total", |order| amount(order, order.total)),
     ("partial_refunds", |order| amount(order, order.refunded)),
-    ("commission", |order| amount(order, order.commission)),
+    ("commission", commission),
     ("paid_at", |order| time(order.paid_ms)),
     ("delivered_at", |order| time(order.delivered_ms)),
     ("auction", |order| text(&order.auction)),
@@ -48,6 +48,8 @@ const COLUMNS: [Column; 28] = [
     ("refund_ids", |order| references(order, TransferKind::Refund)),
     ("tax", tax),
     ("commission_tax", commission_tax),
+    ("paid", paid),
+    ("net_tax", net_tax),
 ];
 
 pub(in crate::orders) fn header() -> Vec<&'static str> {
