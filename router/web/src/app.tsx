@@ -4,6 +4,7 @@
  * Addresses change by `history`, so moving from the list to a room keeps the page; after each move the focus goes to
  * the page's heading, as a new document would do.
  */
+import { signal } from '@preact/signals';
 import { Component, type ComponentChildren, type ComponentType } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { CARD_RETURN, href, parseRoute, type Route } from './core/routes';
@@ -19,8 +20,7 @@ import { reloadWhenOutdated } from './state/update';
 import { lazy } from './ui/kit/lazy';
 import { Toasts } from './ui/kit/toast';
 import { SignInDialog } from './ui/signin';
-import { Footer } from './ui/shell/footer';
-import { Header } from './ui/shell/header';
+import type * as Frame from './ui/shell/frame';
 import { UpdateNotice } from './ui/shell/update';
 import { Announcer } from './ui/announce';
 
@@ -94,8 +94,15 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   problem: () => import('./pages/problem'),
   missing: () => import('./pages/missing'),
 };
-/** Rooms do without the strings that only other pages show. */
-const loadPage = (page: Route['page']) => (page === 'room' || page === 'show' ? pages[page]() : withStrings(pages[page](), 'pages'));
+const frame = signal<typeof Frame | undefined>(undefined);
+const loadFrame = async (): Promise<void> => void (frame.value = await import('./ui/shell/frame'));
+
+/** Rooms do without the strings that only other pages show. Those pages wait for the header, which would push them down. */
+async function loadPage(page: Route['page']): Promise<{ default: Page }> {
+  if (page === 'room' || page === 'show') return pages[page]();
+  const [module] = await Promise.all([withStrings(pages[page](), 'pages'), page === 'studioShow' || loadFrame()]);
+  return module;
+}
 const loaded: Partial<Record<Route['page'], Page>> = {};
 
 /** Starts downloading the current page's chunk. `Outlet` handles a failure. */
@@ -134,7 +141,7 @@ function Outlet({ route }: { route: Route }) {
 /** Rooms fill the viewport, so the header does not flash while their chunk loads. */
 function Loading({ route }: { route: Route }) {
   const isRoom = route.page === 'room' || route.page === 'show';
-  useImmersive(isRoom);
+  useImmersive(isRoom || route.page === 'studioShow');
   return <p class="loading" role="status" aria-label={t(isRoom ? 'room.loading' : 'ui.loading')}><span class="spinner" />{isRoom && t('room.loading')}</p>;
 }
 
@@ -189,18 +196,21 @@ export function App() {
     document.documentElement.lang = lang.value;
   }, [lang.value]);
   useEffect(reloadWhenOutdated, []);
+  // A room needs the frame when it turns out to be missing. That page also works without it.
+  useEffect(() => void (isImmersive.peek() || loadFrame().catch(() => undefined)), [isImmersive.value]);
+  const shown = isImmersive.value ? undefined : frame.value;
   useEffect(() => {
     document.addEventListener('click', onClick);
     return () => document.removeEventListener('click', onClick);
   }, []);
   return (
     <>
-      {!isImmersive.value && <Header route={route} />}
+      {shown && <shown.Header route={route} />}
       {needsName.value && !isImmersive.value && WITH_NAME_PROMPT.includes(route.page) && <NamePrompt />}
       <main id="main" class={`${isImmersive.value ? 'page-full' : 'page'} page-${route.page}`}>
         <Guard key={href(route)}><Outlet route={route} /></Guard>
       </main>
-      {!isImmersive.value && <Footer isInRoom={route.page === 'room' || route.page === 'show'} />}
+      {shown && <shown.Footer isInRoom={route.page === 'room' || route.page === 'show'} />}
       <SignInDialog />
       {asksConsent && (users.bidder.value ?? users.seller.value) && <ConsentGate />}
       {walletRequest.value && <WalletSheet needs={walletRequest.value} onDone={closeWallet} onClose={closeWallet} />}

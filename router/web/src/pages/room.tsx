@@ -4,7 +4,7 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Feed } from '../core/feed';
 import { hasLost, type Told } from '../core/order';
 import { href } from '../core/routes';
-import { asLot, isRehearsal, wonBy } from '../core/show';
+import { asLot, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
 import { t, withStrings } from '../i18n';
 import { navigate } from '../state/navigation';
@@ -14,17 +14,16 @@ import { useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
 import { lazy } from '../ui/kit/lazy';
 import { OrderCard } from '../ui/order';
-import { ItemDetails, TechnicalDetails } from '../ui/room/details';
 import { LotDock } from '../ui/room/dock';
 import { useResultAnnouncements } from '../ui/room/feedback';
 import { RoomLayout, RoomLoading } from '../ui/room/layout';
-import { Player, ReplayButtons, SaleRecord, useRecordings, type Watched } from '../ui/room/replay';
+import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
 import { Celebration, Outcome } from '../ui/room/result';
 import { RoomSheet } from '../ui/room/sheet';
 import { Video } from '../ui/room/video';
-import { WatchStar } from '../ui/watch';
 import Missing from './missing';
 
+const AuctionDetails = lazy(async () => (await import('../ui/room/auctiondetails')).AuctionDetails);
 const ScheduledPreBid = lazy(async () => (await withStrings(import('../ui/room/prebid'), 'prebid')).ScheduledPreBid);
 
 export default function RoomPage({ id = '' }: { id?: string }): VNode {
@@ -65,13 +64,7 @@ function AuctionRoom({ room, auction, show }: { room: Room; auction: Auction; sh
       {showLink}
     </div>
   ) : <LotDock room={room} auction={auction} cover={cover} terms={terms} studioPath={href({ page: 'studio', id: auction.id })} />;
-  const details = (
-    <>
-      <ItemDetails room={room} auction={auction} terms={terms} show={show?.id}>{me !== auction.seller && !isRehearsal(auction.id) && <WatchStar id={auction.id} />}</ItemDetails>
-      {auction.outcome === 'sold' && <SaleRecord auction={auction} found={found} me={me} />}
-      <TechnicalDetails channel={room} lot={room} />
-    </>
-  );
+  const details = <AuctionDetails room={room} auction={auction} found={found} />;
   const state = { 'data-lot': auction.id, 'data-phase': auction.phase, 'data-seq': auction.seq, 'data-bids': auction.bids };
   return (
     <RoomLayout room={room} kind="auction" title={auction.title} seller={auction.seller} state={state} stage={stage} dock={dock} details={details} sheet={sheet}>

@@ -168,10 +168,15 @@ export function totalViewers(room: Room | ShowRoom): number {
   return Math.max(viewers, uniqueViewers ?? 0);
 }
 
-export const Loading = (): VNode => (
-  <p class="loading" role="status">
-    <span class="spinner" aria-hidden="true" />
-    {t('ui.loading')}
-  </p>
-);
+/** It fills the viewport like the studio, so that the header does not flash before it. */
+export function Loading(): VNode {
+  useImmersive();
+  return (
+    <p class="loading" role="status">
+      <span class="spinner" aria-hidden="true" />
+      {t('ui.loading')}
+    </p>
+  );
+}
+
 export const NotYours = (): VNode => <WarningBanner text={t('studio.notYours')} />;
