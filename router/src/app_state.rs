@@ -8,7 +8,9 @@ use commerce::{Commerce, ports::Payments};
 use egress::{Effect, Egress};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
-use router_accounts::{AccountsState, NamePolicy, export::ExportState, my_auctions::MyAuctionsState, summary};
+use router_accounts::{
+    AccountsState, NamePolicy, export::ExportState, my_auctions::MyAuctionsState, refresh_retry, summary,
+};
 use router_admin::{
     AdminState,
     consistency::ConsistencyCheck,
@@ -87,7 +89,7 @@ use router_site::{
 };
 use router_socket::ws::SocketState;
 use router_users::{
-    account_store::{AccountStore, IndexQueue},
+    account_store::{AccountStore, IndexQueue, NameCache},
     api_tokens::{StoredTokens, TokenRecord},
     redactions::{self, Redactions},
     revocations,
@@ -226,6 +228,7 @@ fn commerce(
         redactions::register(registry);
         revocations::register(registry);
         social::register_kinds(registry);
+        refresh_retry::register(registry);
         summary::register(registry);
         tombstones::register(registry);
         unlink::register(registry);
@@ -267,15 +270,15 @@ impl Services {
         let limits = Arc::new(RateLimits::new(&options, ports.redis.is_configured()));
         let signer = Arc::new(Signer::new(&options));
         let capacity = CacheCapacity::of(options.cache_bytes);
+        let cluster = wire!(RoutedCluster from ports(records, orders, accounts, chats): routes);
         let accounts = wire!(AccountStore:
             routes, limits;
-            port: ports.accounts.clone(), names: Cache::new(capacity.names),
+            port: ports.accounts.clone(), names: NameCache::new(capacity.names, cluster.clone()),
             index_queue: IndexQueue::new(capacity.index_updates));
         let egress = Egress::following(ports.map.map());
         let push = wire!(PushService: routes, signer, accounts; sender: PushSender::new(&options, egress.clone()));
         let mailer = SiteMailer::new(&options, egress.clone());
         let webhooks = Arc::new(HttpWebhookSender::new(ports.webhooks.endpoints.clone(), egress.clone()));
-        let cluster = wire!(RoutedCluster from ports(records, orders, accounts, chats): routes);
         let audit = AuditLog::new(cluster.clone(), deadline);
         let commerce_service = Arc::new(commerce(
             &options,
@@ -289,8 +292,10 @@ impl Services {
         let commerce = commerce_service.context().clone();
         Unlinker::install(&commerce, &options.providers, signer.clone(), accounts.clone(), egress);
         let redactions = Redactions::new(&commerce, &routes, &ports.chats, &ports.journal, ports.archive.clone());
+        accounts.names.follow_erasures(&redactions);
         let rooms = wire!(Rooms from ports(chats, redis): options, routes, uptime;
-            users: wire!(StoredUsers: accounts), shows: wire!(StoredShows: commerce), rooms: Default::default(),
+            users: wire!(StoredUsers: accounts, commerce), shows: wire!(StoredShows: commerce),
+            rooms: Default::default(),
             removals: wire!(StoredRemovals from options(chat_buffer_len): redactions));
         let destinations = DestinationGate::new(commerce.clone(), routes.clone(), wire!(StoredShippingFees: commerce));
         let sellers = Arc::new(SellerScreen::new(rooms.clone(), commerce.clone()));
@@ -381,7 +386,7 @@ fn history_state(services: &Services, ports: &Ports) -> Arc<HistoryState> {
 }
 
 fn search_state(services: &Services, ports: &Ports) -> Arc<SearchState> {
-    wire!(SearchState from services(options, routes, limits, auction_lists) from ports(archive, chats);
+    wire!(SearchState from services(options, routes, limits, auction_lists, accounts) from ports(archive, chats);
         searches: Default::default(), active_cache: Default::default(), scan_permits: Semaphore::new(1),
         closed_bodies: Cache::new(CacheCapacity::of(services.options.cache_bytes).summaries))
 }

@@ -40,7 +40,7 @@ async fn a_guests_next_token_is_for_the_same_guest() {
     let table = [
         ("guest-sue-1", 60_000, 200, "guest-sue-1"),
         ("guest-sue-1", 0, 401, ""),
-        ("m-sue", 60_000, 200, "guest-bob-"),
+        ("m-sue", 60_000, 200, "guest-anon-"),
     ];
     for (who, token_ttl_ms, status, next) in table {
         let tokens = Tokens::new(&Options {

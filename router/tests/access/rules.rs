@@ -129,6 +129,8 @@ pub(super) const OPERATIONS: &[(&str, &str, &str, &str)] = &[
     ("post /api/v1/auctions/{id}/stream/stop", "live", "{}", "133+333333"),
     ("post /api/v1/auctions/{id}/stream/allow-keys", "live", "{}", "133+333333"),
     ("post /api/v1/auth/guest", "", "{}", "++++++++++"),
+    ("post /api/v1/auth/guest/cookie", "", "{}", "++++++++++"),
+    ("put /api/v1/auth/guest/cookie", "", "{}", "++++++++++"),
     ("get /api/v1/auth/providers", "", "{}", "++++++++++"),
     ("post /api/v1/auth/refresh", "", r#"{"refresh_token":"none"}"#, "1111111111"),
     ("post /api/v1/auth/sign-out", "", r#"{"refresh_token":"none"}"#, "1111111111"),

@@ -12,7 +12,7 @@
 //!   inbox                        delivers notices to inboxes, devices and e-mail, by each user's preferences
 //!   order_keys                   the index of order numbers and tracking numbers
 //!   chargeable                   the amounts that the card processor can charge
-//!   guest_owner                  the account that has claimed a guest
+//!   guest_name, guest_owner      a guest's name, and the account that has claimed the guest
 //!   follows, seller_status       records that several features read
 //!   registry                     the table of operations, jobs and record kinds
 //!   jobs                         the `Job` trait and the runner
@@ -29,6 +29,7 @@ pub mod bidders;
 pub mod chargeable;
 pub mod context;
 pub mod follows;
+pub mod guest_name;
 pub mod guest_owner;
 pub mod inbox;
 pub mod jobs;

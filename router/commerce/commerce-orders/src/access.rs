@@ -5,6 +5,7 @@ use super::{
     exclusions,
     guests::party_ids,
     handover::await_handover,
+    operations::LoadOrder,
     records::{Offer, Purchase, Sale},
     store,
     terms::SellerSettings,
@@ -13,11 +14,15 @@ use auction::{AuctionId, Id};
 use commerce_core::{
     context::{Context, Operation, Transaction},
     guest_owner::check_impartial,
+    ports::Consistency,
     records::Page,
     seller_moderation::SellerLists,
     seller_status::SellerStatus,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result},
+    ids::is_registered,
+};
 use order_model::{Actor, LineIndex, Order, PaymentMode, Role};
 use serde::{Deserialize, Serialize};
 
@@ -82,12 +87,20 @@ pub(super) struct Access {
 
 impl Access {
     pub(super) async fn new(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Access> {
-        let (seller, party_ids) =
-            tokio::try_join!(cx.ports.cluster.seller_of(&target.auction), party_ids(cx, &caller.id))?;
+        let (seller, party_ids, erased_ms) = tokio::try_join!(
+            cx.ports.cluster.seller_of(&target.auction),
+            party_ids(cx, &caller.id),
+            previous_account_erased_ms(cx, &caller.id)
+        )?;
         let seller = match seller {
             Some(seller) => seller,
             None => seller_of_lost_auction(cx, &target.auction, &party_ids).await?,
         };
+        if let Some(erased_ms) = erased_ms
+            && has_bought_by(cx, &seller, &target.auction, &caller.id, erased_ms).await?
+        {
+            return Err(Error::NotSold);
+        }
         Ok(Access {
             seller,
             target: target.clone(),
@@ -198,6 +211,33 @@ impl Access {
         let is_behind = || Error::Unavailable("the seller's shard does not have the order yet".into());
         cx.call(operation).await?.ok_or_else(is_behind)
     }
+}
+
+/// For a user who has signed in again after an erasure, the time of that erasure. The new account has the same id, but
+/// none of the erased one's purchases.
+async fn previous_account_erased_ms(cx: &Context, user: &Id) -> Result<Option<u64>> {
+    if !is_registered(user) {
+        return Ok(None);
+    }
+    let records = cx.records.with_consistency(Consistency::Leader);
+    let stored = records.get::<SellerStatus>(user, "").await?;
+    let status = stored.map(|stored| stored.value).unwrap_or_default();
+    let has_left = status.has_left(cx, user).await?;
+    Ok(status.erased_ms.filter(|_| !has_left))
+}
+
+/// Whether `buyer` had an order for the lot at `at_ms`.
+async fn has_bought_by(cx: &Context, seller: &Id, lot: &AuctionId, buyer: &Id, at_ms: u64) -> Result<bool> {
+    let sale = cx.records.get::<Sale>(seller, lot.as_str()).await?;
+    let offers = sale.map(|sale| sale.value.offers).unwrap_or_default();
+    let Some(at) = offers.iter().rfind(|offer| offer.buyer == *buyer).map(|offer| offer.at) else {
+        return Ok(false);
+    };
+    let load = LoadOrder {
+        seller: seller.clone(),
+        order: at.order,
+    };
+    Ok(cx.call(&load).await?.lines[at.line].created_ms <= at_ms)
 }
 
 /// An order outlives an auction that a recovery has lost. Its parties then find it through their own partitions.

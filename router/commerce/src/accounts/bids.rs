@@ -17,7 +17,7 @@ use commerce_core::{
     seller_status::SellerStatus,
 };
 use commerce_orders::erasure::erase_purchases;
-use commerce_types::error::{Error, Result};
+use commerce_types::error::{Cause, Error, Result};
 use futures_util::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ pub(super) async fn check_not_leading(cx: &Context, bidder: &Id) -> Result<()> {
         "the account leads auction {}; wait until it is outbid or the auction closes",
         view.id
     );
-    Err(Error::WrongState(why))
+    Err(Error::WrongState(why).because(Cause::EraseLeading))
 }
 
 /// Schedules the removal of an erased user's leading bids and pre-bids. One shard's failure does not cancel the others.

@@ -15,10 +15,13 @@ use router_core::{
         ids::{base32, is_guest, pack_name},
     },
 };
-use router_users::vetting::standing;
+use router_users::{account_store::UserName, vetting::standing};
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use utoipa::ToSchema;
+
+/// How long a new guest waits for their name to be stored. Bidding must not depend on that shard.
+const STORE_NAME_WAIT: Duration = Duration::from_secs(1);
 
 /// A request for a guest token.
 #[derive(Default, Deserialize, ToSchema)]
@@ -45,8 +48,7 @@ pub(crate) struct TokenBody {
 ///
 /// The role `seller` needs `auth.guest_sellers`. A guest who gives no name gets a generated one, such as `Otter482135`.
 ///
-/// The guest's id starts with `guest-` and holds 14 characters of the name, or 20 ASCII letters and digits. Viewers who
-/// have seen none of the guest's chat messages see a longer name shortened.
+/// The guest's id starts with `guest-`. Look the name up with `GET /api/v1/users`.
 #[utoipa::path(post, path = "/api/v1/auth/guest", tag = "signin", request_body = Guest,
     responses((status = 200, body = TokenBody), Problems<422, 429>))]
 pub(crate) async fn guest(
@@ -58,10 +60,9 @@ pub(crate) async fn guest(
     state.limits.check_guest(peer)?;
     // Auctions outlast tokens, and the leading bidder must keep the same id until the close.
     if let Some(User { id, name, rights, .. }) = caller.filter(|caller| is_guest(&caller.id)) {
-        let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &id))
-            .await
-            .bits;
-        return token(&state, &id, &name, rights, standing);
+        let standing = Box::pin(standing::for_token(&state.options, &state.commerce, &id));
+        let (standing, ()) = tokio::join!(standing, store_name(&state, &id, &name, false));
+        return token(&state, &id, &name, rights, standing.bits);
     }
     let invalid = |detail: &str| Problem::reason(Reason::Invalid).with_detail(detail);
     let mut rights = Rights::BIDDER;
@@ -75,10 +76,38 @@ pub(crate) async fn guest(
         Some(name) => state.name_policy.chosen(name)?.into_string(),
         None => generated_name::random().into_string(),
     };
-    let candidates = guest_tails().map_while(|tail| id_with_tail(&name, &tail));
-    let id = first_in_market(&state.routes.map(), &state.options.region, candidates).or_else(|| guest_id(&name));
-    let id = id.ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    let id = new_id(&state, &name).ok_or_else(|| Problem::edge(EdgeCode::Unavailable))?;
+    store_name(&state, &id, &name, true).await;
     token(&state, &id, &name, rights, 0)
+}
+
+fn new_id(state: &AccountsState, name: &str) -> Option<Id> {
+    let map = state.routes.map();
+    // An edge without a map does not know the cluster version.
+    let needs_name = map.shards > 0 && !state.commerce.has_release_formats();
+    let with_tail = |tail: &str| match needs_name {
+        true => id_with_name(name, tail),
+        false => anonymous_id(tail),
+    };
+    let candidates = guest_tails().map_while(|tail| with_tail(&tail));
+    first_in_market(&map, &state.options.region, candidates).or_else(|| with_tail(&base32(rand::random(), 8)))
+}
+
+/// Stores a guest's name. If that fails, others see no name on the guest's bids until a renewal has stored it.
+async fn store_name(state: &AccountsState, id: &Id, name: &str, is_new: bool) {
+    if !state.commerce.has_release_formats() {
+        return;
+    }
+    let (accounts, id, name) = (state.accounts.clone(), id.clone(), name.to_owned());
+    let write = erased::spawn(async move {
+        let is_missing = |known: UserName| known.current.is_none() && known.erased_ms.is_none();
+        if (is_new || accounts.user_name(&id).await.is_ok_and(is_missing))
+            && let Err(problem) = accounts.store_guest_name(&id, &name).await
+        {
+            tracing::debug!(guest = %id, code = problem.code, "failed to store a guest's name");
+        }
+    });
+    drop(tokio::time::timeout(STORE_NAME_WAIT, write).await);
 }
 
 fn token(
@@ -99,15 +128,16 @@ fn token(
     }))
 }
 
-/// Generates `guest-NAME-XXXXXXXX` from the name's ASCII letters and digits and 40 random bits, which prevent
-/// impersonation by requesting the same name repeatedly.
-pub fn guest_id(name: &str) -> Option<Id> {
-    id_with_tail(name, &base32(rand::random::<u64>(), 8))
+/// `guest-anon-` and 59 random bits. At 23 bytes, it is the longest id that needs no allocation.
+fn anonymous_id(tail: &str) -> Option<Id> {
+    // This letter is no hex digit, so the rest cannot be mistaken for an encoded name.
+    let letter = char::from(rand::random_range(b'g'..=b'z'));
+    Id::parse(&format!("guest-anon-{letter}{}{tail}", base32(rand::random(), 3)))
 }
 
-/// Guests are not stored, so other viewers read the name from the id. A name with other characters therefore also
-/// appears as hex-encoded UTF-8 before the random part, or packed if that does not fit.
-fn id_with_tail(name: &str, random: &str) -> Option<Id> {
+/// Below cluster version 9, names cannot be stored, and nodes read them from the id. That has the name's ASCII letters
+/// and digits. A name with other characters also appears as hex-encoded UTF-8, or packed if that does not fit.
+fn id_with_name(name: &str, random: &str) -> Option<Id> {
     let mut plain: String = name.chars().filter(char::is_ascii_alphanumeric).take(20).collect();
     let is_complete = plain == name;
     plain.make_ascii_lowercase();

@@ -7,6 +7,7 @@
 use super::AccountsState;
 use auction::Id;
 use marketplace::account::{Account, AccountError, AccountOp, LinkOp, home_ids};
+use router_auth::text::generated_name;
 use router_core::{http::problem::Problem, util::home_shard::first_in_market};
 use router_users::account_store::to_problem;
 use std::sync::Arc;
@@ -34,11 +35,26 @@ async fn claim_home(state: &AccountsState, identity: &Id) -> Result<(), Problem>
 /// Runs a sign-in on the record that stands for an identity, and returns that record.
 pub(super) async fn sign_in(state: &AccountsState, identity: &Id, command: AccountOp) -> Result<Arc<Account>, Problem> {
     claim_home(state, identity).await?;
-    let found = state.accounts.command(identity, command.clone()).await?;
+    let found = sign_in_at(state, identity, command.clone()).await?;
     match found.home() {
-        Some(home) => state.accounts.command(home, command).await,
+        Some(home) => sign_in_at(state, home, command).await,
         None => Ok(found),
     }
+}
+
+/// Runs a sign-in on one record. An account that was erased starts with a generated name: its id is in old auctions,
+/// and the provider's name is probably the one that was erased.
+pub(super) async fn sign_in_at(
+    state: &AccountsState,
+    id: &Id,
+    mut command: AccountOp,
+) -> Result<Arc<Account>, Problem> {
+    if let AccountOp::SignIn { name, .. } = &mut command
+        && commerce::accounts::was_erased(&state.commerce, id).await?
+    {
+        *name = generated_name::random().into_string();
+    }
+    state.accounts.command(id, command).await
 }
 
 /// Makes the record that stands for an identity an alias of `account`, and returns that record's id.

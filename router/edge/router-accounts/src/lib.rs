@@ -5,6 +5,7 @@
 mod aliases;
 pub mod export;
 pub(crate) mod guest;
+pub(crate) mod guest_cookie;
 pub(crate) mod handles;
 mod home;
 pub(crate) mod identities;
@@ -13,10 +14,10 @@ pub mod my_auctions;
 mod names;
 pub(crate) mod profile;
 mod purchase_index;
+pub mod refresh_retry;
 mod routes;
 pub mod summary;
 
-pub use guest::guest_id;
 pub use names::NamePolicy;
 pub use routes::AccountRoutes;
 

@@ -4,7 +4,7 @@
 //! callback returns a single-use refresh token in the URL fragment, which is never sent to a server, and the page
 //! exchanges it immediately. Cookies never authenticate a user. They only bind a flow to the browser that started it.
 
-use super::{AccountsState, home};
+use super::{AccountsState, home, refresh_retry};
 use auction::Id;
 use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
@@ -344,7 +344,7 @@ async fn sign_in(
     }
     // The link is dangling: the account was deleted or does not list this identity.
     super::aliases::release(state, &account, [&identity]).await;
-    let found = state.accounts.command(&identity, command).await.map_err(failed)?;
+    let found = home::sign_in_at(state, &identity, command).await.map_err(failed)?;
     let own = found.alias_of.is_none().then_some(identity);
     let account = own.ok_or(LoginError::Unavailable("the identity is being relinked"))?;
     Ok(RefreshToken {
@@ -365,8 +365,10 @@ pub(crate) struct RefreshRequest {
     everywhere: bool,
 }
 
-/// Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
-/// within 30 seconds, so that a lost response can be retried.
+/// Exchange a refresh token for an access token and a new refresh token.
+///
+/// After a lost response, send the same token again. That works until its successor has been used, or for 30 seconds
+/// with the token of a login. A retry after 30 seconds voids the lost token. Any other old token ends the session.
 #[utoipa::path(post, path = "/api/v1/auth/refresh", tag = "signin", request_body = RefreshRequest,
     responses((status = 200, body = SessionBody), Problems<401, 403, 429>))]
 pub(crate) async fn refresh(
@@ -375,12 +377,7 @@ pub(crate) async fn refresh(
 ) -> Result<(HeaderMap, axum::Json<SessionBody>), Problem> {
     let refresh_token = RefreshToken::parse(&state.signer, &body.refresh_token)?;
     state.limits.check_account(&refresh_token.account)?;
-    let command = AccountOp::Refresh {
-        session: refresh_token.session.clone(),
-        generation: refresh_token.rotation,
-        idle_timeout_ms: state.options.session_ttl_ms,
-    };
-    let account = state.accounts.command(&refresh_token.account, command).await?;
+    let account = Box::pin(refresh_retry::rotate(&state, &refresh_token)).await?;
     let ended = || Problem::edge(EdgeCode::SessionEnded);
     let rotation = account
         .sessions

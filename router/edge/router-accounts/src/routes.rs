@@ -26,9 +26,11 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes that a client calls before it has a token.
 fn bootstrap_routes() -> Routes {
-    use crate::{guest, login};
+    use crate::{guest, guest_cookie, login};
     mount(vec![
         routes!(guest::guest),
+        routes!(guest_cookie::store),
+        routes!(guest_cookie::read),
         routes!(login::providers),
         routes!(login::jwks),
     ])

@@ -209,7 +209,7 @@ pub enum ServerFrame<'a> {
         fire: u64,
         wow: u64,
     },
-    /// Display names of the newest 64 accounts in the room, by id.
+    /// Display names of the seller and the latest bidders, by id, up to 64. An empty name was erased: forget it.
     Names {
         a: &'a str,
         names: std::collections::BTreeMap<&'a str, &'a str>,

@@ -20,6 +20,7 @@ use router_core::{
     },
     ports::Freshness,
     records::{ChatRecord, ModerationRecord},
+    util::ids::is_registered,
 };
 use router_users::redactions::{ChatId, MessageRef};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -139,7 +140,9 @@ async fn apply_names_and_tombstones(
         });
     }
     let redactions = state.redactions.check(chat, &references).await?;
-    let people: BTreeSet<Id> = references.into_iter().map(|message| message.from).collect();
+    // A guest's messages are stored with the name.
+    let senders = references.into_iter().map(|message| message.from);
+    let people: BTreeSet<Id> = senders.filter(is_registered).collect();
     let names = state.accounts.names_of(people).await;
     for (message, redaction) in messages.iter_mut().zip(redactions) {
         if redaction.is_name_erased {

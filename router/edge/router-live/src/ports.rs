@@ -36,14 +36,15 @@ pub trait BidReservations: Send + Sync {
     fn reserve(&self, bid: LimitedBid) -> BoxFuture<'_, Result<bool, Error>>;
 }
 
-/// The accounts of registered users.
+/// Users' names and indexes.
 #[erased::boxed]
 pub trait UserDirectory: Send + Sync {
     /// Adds an auction to a bidder's index in the background.
     fn index_bid(&self, bidder: &Id, auction: &AuctionId);
 
-    /// A display name that was read at most `max_age` ago. `None` if there is no such account.
-    async fn name_within(&self, user: &Id, max_age: Duration) -> Result<Option<String>, Problem>;
+    /// A user's display name, as a bidder on `lot` if one is given. It is empty if it was erased, and `None` if the user
+    /// is unknown.
+    async fn name_in_room(&self, user: &Id, lot: Option<&AuctionId>) -> Result<Option<String>, Problem>;
 
     /// A display name that is seconds old, or the last known one if the read takes longer than `timeout`.
     async fn recent_name(&self, user: &Id, timeout: Duration) -> Result<Option<String>, Problem>;

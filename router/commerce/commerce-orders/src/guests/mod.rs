@@ -17,6 +17,7 @@ use bids::ClaimBids;
 use commerce_core::{
     bidders::reviews,
     context::{Context, Operation, Transaction},
+    guest_name::GuestName,
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
 };
@@ -24,7 +25,7 @@ use commerce_types::error::{Error, Result};
 use serde::{Deserialize, Serialize};
 
 pub(super) fn register(registry: &mut Registry) {
-    registry.kind::<GuestOwner>().kind::<ClaimedGuest>();
+    registry.kind::<GuestOwner>().kind::<ClaimedGuest>().kind::<GuestName>();
     registry
         .operation::<ClaimGuest>()
         .job::<ClaimGuest>()

@@ -1,6 +1,7 @@
 //! Gives bids and rooms access to users' accounts.
 
 use auction::{AuctionId, Id};
+use commerce_core::context::Context;
 use router_core::http::problem::Problem;
 use router_live::ports::UserDirectory;
 use router_users::account_store::AccountStore;
@@ -9,6 +10,7 @@ use std::{sync::Arc, time::Duration};
 /// The accounts in the shards.
 pub struct StoredUsers {
     pub accounts: Arc<AccountStore>,
+    pub commerce: Arc<Context>,
 }
 
 #[erased::boxed]
@@ -17,8 +19,14 @@ impl UserDirectory for StoredUsers {
         self.accounts.index_bid(bidder, auction);
     }
 
-    async fn name_within(&self, user: &Id, max_age: Duration) -> Result<Option<String>, Problem> {
-        self.accounts.name_within(user, max_age).await
+    async fn name_in_room(&self, user: &Id, lot: Option<&AuctionId>) -> Result<Option<String>, Problem> {
+        let name = self.accounts.user_name(user).await?;
+        let Some(lot) = lot.filter(|_| name.erased_ms.is_some()) else {
+            return Ok(name.at(u64::MAX));
+        };
+        // Bids have no wall time, but the lot's opening has.
+        let first = self.commerce.ports.cluster.events(lot, 0, 1, 1).await?;
+        Ok(name.at(first.first().and_then(|open| open.at_ms).unwrap_or(0)))
     }
 
     async fn recent_name(&self, user: &Id, timeout: Duration) -> Result<Option<String>, Problem> {

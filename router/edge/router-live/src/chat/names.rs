@@ -8,7 +8,7 @@ use router_auth::text::{
 };
 use router_core::{
     http::problem::{EdgeCode, Problem},
-    util::ids::{is_registered, name_in_guest_id},
+    util::ids::{is_guest, is_registered},
 };
 use std::time::Duration;
 
@@ -57,7 +57,10 @@ fn refusal(name: &CleanText, role: RoomRole, seller_names: &[String], site_name:
 pub async fn of_seller(users: &dyn UserDirectory, seller: &Id, timeout: Duration) -> Result<Option<String>, Problem> {
     if is_registered(seller) {
         users.recent_name(seller, timeout).await
+    } else if is_guest(seller) {
+        // A guest's name is unverified, so an outage of its shard need not stop the chat.
+        Ok(users.recent_name(seller, timeout).await.unwrap_or_default())
     } else {
-        Ok(name_in_guest_id(seller.as_str()))
+        Ok(None)
     }
 }

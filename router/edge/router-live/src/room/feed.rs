@@ -18,7 +18,7 @@ use super::{
     publish::{publish_change, publish_event, publish_snapshot},
     ticker::tick,
 };
-use auction::{Event, EventKind, FeedItem, Id, Reason};
+use auction::{Event, EventKind, FeedItem, Reason};
 use futures_util::StreamExt;
 use router_core::{
     metrics,
@@ -29,19 +29,19 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::{sync::mpsc, time};
+use tokio::time;
 
 /// How long the feed may lag a known version.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Spawns the tasks. They end when the room stops.
-pub(super) fn open(room: &Arc<Room>, name_lookups: mpsc::Receiver<Id>) {
+pub(super) fn open(room: &Arc<Room>) {
     spawn(room, follow(room.clone()));
     spawn(room, leader::follow_chat(room.clone()));
     spawn(room, tick(room.clone()));
     spawn(room, leader::follow_head(room.clone()));
-    spawn(room, names::publish_names(room.clone(), name_lookups));
+    spawn(room, names::publish_names(room.clone()));
     spawn(room, leader::exchange_presence(room.clone()));
     let shared = room.clone();
     spawn(room, async move {

@@ -60,10 +60,7 @@ use std::{
     time::{Duration, Instant},
 };
 pub use subscription::{RoomGuard, Subscription};
-use tokio::{
-    sync::{mpsc, watch},
-    time,
-};
+use tokio::{sync::watch, time};
 use tokio_util::sync::CancellationToken;
 
 /// Events older than the buffer that a resume may fetch. Beyond this the viewer gets a snapshot.
@@ -156,15 +153,13 @@ pub struct Room {
     new_viewers: Mutex<Vec<u64>>,
     /// Reactions since the last report to the leader.
     reactions: [AtomicU64; 4],
-    /// Queue of users whose names need a lookup.
-    name_lookups: mpsc::Sender<Id>,
     /// Whether the room has read which show its auction belongs to, if any.
     is_show_known: watch::Sender<bool>,
     screens: feed::Screens,
 }
 
 impl Room {
-    fn new(registry: Arc<Rooms>, id: AuctionId, name_lookups: mpsc::Sender<Id>) -> Room {
+    fn new(registry: Arc<Rooms>, id: AuctionId) -> Room {
         let options = &registry.options;
         let buffers = Arc::new(Mutex::new(RoomState {
             is_chat_only: matches!(RoomId::of(&id), RoomId::Show(_)),
@@ -200,7 +195,6 @@ impl Room {
             reserve_met: Mutex::default(),
             new_viewers: Mutex::default(),
             reactions: Default::default(),
-            name_lookups,
             is_show_known: watch::Sender::new(false),
             screens: feed::Screens::default(),
         }
@@ -550,11 +544,10 @@ impl Rooms {
             Some(room) => room.clone(),
             None if rooms.len() >= self.options.rooms_max => return None,
             None => {
-                let (name_lookups, lookup_queue) = mpsc::channel(names::QUEUE_CAPACITY);
-                let room = Arc::new(Room::new(self.clone(), id.clone(), name_lookups));
+                let room = Arc::new(Room::new(self.clone(), id.clone()));
                 rooms.insert(id.clone(), room.clone());
                 metrics::rooms(rooms.len());
-                feed::open(&room, lookup_queue);
+                feed::open(&room);
                 room
             }
         };

@@ -36,11 +36,7 @@ pub(super) fn publish_snapshot(room: &Arc<Room>, position: FeedPosition, view: A
     };
     let recent = recent.iter().filter(|e| e.seq <= position.offset);
     let recent: Vec<_> = recent.map(|e| (e.clone(), frame(e))).collect();
-    recent.iter().for_each(|(event, _)| room.queue_names_of(event));
     recent.iter().for_each(|(event, _)| note_removal(room, event));
-    [Some(&view.definition.seller), view.leader.as_ref()]
-        .into_iter()
-        .for_each(|id| room.queue_name(id));
     let continues = {
         // Lock order everywhere: the cached view, then the room state.
         let mut cached = room.cached_view.lock();
@@ -139,7 +135,6 @@ pub(super) fn publish_event(room: &Arc<Room>, event: Arc<Event>) -> bool {
         a: room.id.as_str(),
         event: event_body(&event),
     });
-    room.queue_names_of(&event);
     note_removal(room, &event);
     let seq = event.seq;
     let moved = room.deadline.swap(event.ends_at.0, Ordering::Relaxed) != event.ends_at.0;

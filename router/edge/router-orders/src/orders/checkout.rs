@@ -150,9 +150,9 @@ async fn prefetch_names(
 ) -> std::convert::Infallible {
     let seller = async {
         if let Ok(Some(seller)) = state.commerce.ports.cluster.seller_of(lot).await {
-            state.party(&seller, "").await;
+            state.party(&seller).await;
         }
     };
-    tokio::join!(seller, state.party(buyer, ""));
+    tokio::join!(seller, state.party(buyer));
     std::future::pending().await
 }

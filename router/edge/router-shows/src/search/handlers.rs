@@ -203,7 +203,9 @@ pub(crate) async fn history(
 ) -> Result<axum::Json<SearchPage>, Problem> {
     let params = query(params)?;
     state.limits.check_command(&user)?;
-    let own = QueryPlan::all(format!("bidder/{}", user.id));
+    // An account that has returned after an erasure has its old id, but not its history.
+    let mut own = QueryPlan::all(format!("bidder/{}", user.id));
+    own.from_ms = state.accounts.user_name(&user.id).await?.erased_ms.unwrap_or(0);
     let found = page(&state, &own, params.limit, decode_cursor(params.cursor.as_deref())?).await;
     found.map(axum::Json)
 }

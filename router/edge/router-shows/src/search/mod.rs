@@ -11,6 +11,7 @@ use quick_cache::sync::Cache;
 use router_auctions::lists::AuctionLists;
 use router_auth::rate_limits::RateLimits;
 use router_core::{options::Options, ports::Chats, routing::ShardRouter};
+use router_users::account_store::AccountStore;
 use std::{sync::Arc, time::Instant};
 
 /// State of the search endpoints.
@@ -19,6 +20,7 @@ pub struct SearchState {
     pub routes: Arc<ShardRouter>,
     pub limits: Arc<RateLimits>,
     pub auction_lists: Arc<AuctionLists>,
+    pub accounts: Arc<AccountStore>,
     pub archive: Option<archive::Archive>,
     /// Reads other nodes' archives.
     pub chats: Arc<dyn Chats>,

@@ -207,8 +207,9 @@ impl ShowDirectory {
     pub(super) async fn look_up(&self, show: &Show, lots: &[Lot]) -> Lookups {
         let mut users = BTreeSet::from([show.seller.clone()]);
         users.extend(lots.iter().filter_map(|lot| Id::parse(&lot.sale.as_ref()?.0)));
-        let accounts = self.accounts.clone();
-        let names = optional(async move { accounts.names_of(users).await });
+        let (accounts, seller, users) = (self.accounts.clone(), show.seller.clone(), Vec::from_iter(users));
+        let since_ms = show.live_at_ms.unwrap_or(show.created_at_ms);
+        let names = optional(async move { accounts.names_in_show(users, &seller, since_ms).await });
         let ttl = self.options.public_cache_ttl() * COVER_TTL_FACTOR;
         let queue_ttl = ttl * lots.len().div_ceil(COVERS_PER_TTL) as u32;
         let prominent = media_sources(show, featured(show));

@@ -96,12 +96,16 @@ pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> 
         Some(viewer) => is_following(&state.commerce.records, viewer, &id).await?,
         None => false,
     };
+    let name = match &account {
+        Some(account) => account.name.clone(),
+        None => state.accounts.name_of(&id).await?.unwrap_or_default(),
+    };
     Ok(Seller {
         bio: bio(state, &id).await?,
         followers: state.commerce.records.count::<Follower>(&id).await?,
         following,
         id: (&id).into(),
-        name: account.as_ref().map(|account| account.name.clone()).unwrap_or_default(),
+        name,
         handle: account
             .as_ref()
             .and_then(|account| account.handle.as_ref())

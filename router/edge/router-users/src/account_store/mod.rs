@@ -9,7 +9,7 @@ mod name_cache;
 use auction::{Id, Reason, Rights};
 pub use auction_index::IndexQueue;
 use marketplace::account::{self, Account, AccountOp};
-use name_cache::NameCache;
+pub use name_cache::{NameCache, UserName};
 use router_auth::{User, rate_limits::RateLimits, text::generated_name::visible_or_substitute};
 use router_core::{
     http::problem::{EdgeCode, Problem},

@@ -163,7 +163,7 @@ fn decode_position(cursor: &str) -> Option<ListPosition> {
 }
 
 async fn details(state: &OrdersState, group: &LotGroup<'_>) -> ParcelDetails {
-    let buyer = state.party(group.buyer(), &group.order.guest_name).await;
+    let buyer = state.buyer(group.order, group.buyer()).await;
     let (parcel, amounts) = (group.parcel(), group.amounts());
     ParcelDetails {
         reference: group.reference(),

@@ -68,8 +68,8 @@ pub(crate) async fn get(
     let view = actions::read(&state.commerce, &query(params)?.target(&auction), &caller(&user)).await?;
     let order = &view.order;
     let (seller, buyer) = tokio::join!(
-        state.party(&order.seller, ""),
-        state.party(&order.lines[view.line].buyer, &order.guest_name)
+        state.party(&order.seller),
+        state.buyer(order, &order.lines[view.line].buyer)
     );
     let (lines, bill, charges) = match order.receipt_of(view.line) {
         Some(receipt) => (receipt.lines, receipt.bill, receipt.charges),

@@ -19,7 +19,7 @@ use commerce::orders::{
     pages::CombinedPayment,
 };
 use money::SellerState;
-use router_core::util::ids::{is_guest, is_registered, name_in_guest_id};
+use router_core::util::ids::{is_guest, is_registered};
 
 pub(super) fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
@@ -112,13 +112,25 @@ impl OrdersState {
         }
     }
 
-    pub(super) async fn party(&self, id: &Id, guest_name: &str) -> OrderParty {
-        let name = if is_registered(id) {
-            self.accounts.name_of(id).await.ok().flatten().unwrap_or_default()
-        } else if is_guest(id) && !guest_name.is_empty() {
-            guest_name.to_owned()
-        } else {
-            name_in_guest_id(id.as_str()).unwrap_or_else(|| String::from(id))
+    /// A user under their present name.
+    pub(super) async fn party(&self, id: &Id) -> OrderParty {
+        self.party_at(id, u64::MAX, "").await
+    }
+
+    /// A buyer in an order. There is no name if the buyer has been erased since the purchase.
+    pub(super) async fn buyer(&self, order: &Order, id: &Id) -> OrderParty {
+        let first = order.lines.iter().find(|line| line.buyer == *id);
+        let bought_ms = first.map_or(0, |line| line.created_ms);
+        self.party_at(id, bought_ms, &order.guest_name).await
+    }
+
+    async fn party_at(&self, id: &Id, at_ms: u64, guest_name: &str) -> OrderParty {
+        let name = match self.accounts.user_name(id).await {
+            Err(_) => String::new(),
+            Ok(known) if is_registered(id) || known.erased_ms.is_some() => known.at(at_ms).unwrap_or_default(),
+            // The name in an earlier guest's id may be shortened.
+            Ok(_) if is_guest(id) && !guest_name.is_empty() => guest_name.to_owned(),
+            Ok(known) => known.current.unwrap_or_else(|| String::from(id)),
         };
         OrderParty {
             id: String::from(id),
@@ -166,10 +178,7 @@ impl OrdersState {
         standing: SellerState,
     ) -> OrderDetails {
         let (line, parcel, payment) = (&order.lines[at], order.parcel_of(at), order.payment_of(at));
-        let (seller, buyer) = tokio::join!(
-            self.party(&order.seller, ""),
-            self.party(&line.buyer, &order.guest_name)
-        );
+        let (seller, buyer) = tokio::join!(self.party(&order.seller), self.buyer(order, &line.buyer));
         let address = parcel.and_then(|parcel| parcel.address.clone());
         let card = payment.and_then(|payment| payment.facts.card.clone());
         let booked = line.booked();

@@ -118,7 +118,7 @@ pub(crate) struct SalesReport {
 
 async fn render_seller(state: &OrdersState, report: SellerReport) -> ReportedSeller {
     ReportedSeller {
-        seller: state.party(&report.seller, "").await,
+        seller: state.party(&report.seller).await,
         totals: report.totals.into(),
         commission_owed: -report.balances.of(Account::CommissionOwed),
     }
