@@ -72,6 +72,10 @@ impl RoutedCluster {
 
 #[erased::boxed]
 impl Cluster for RoutedCluster {
+    fn version(&self) -> u32 {
+        self.routes.map().cluster_version()
+    }
+
     fn now_ms(&self) -> u64 {
         self.records.wall_ms()
     }

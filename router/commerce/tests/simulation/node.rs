@@ -142,6 +142,10 @@ fn serve(world: &World, shard: usize, client: Option<usize>, request: Bytes) -> 
 
 #[erased::boxed]
 impl Cluster for Node {
+    fn version(&self) -> u32 {
+        commerce::ports::RELEASE_CLUSTER_VERSION
+    }
+
     fn now_ms(&self) -> u64 {
         self.world.now_ms()
     }

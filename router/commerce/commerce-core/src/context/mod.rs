@@ -24,7 +24,7 @@ pub use transaction::Transaction;
 use crate::{
     balance_policy::BalancePolicy,
     options::Options,
-    ports::Ports,
+    ports::{Ports, RELEASE_CLUSTER_VERSION},
     records::{MAX_ATTEMPTS, RecordStore, back_off, contention},
 };
 use admission::{Busy, KeyedGates, KeyedPermit, KeyedValues, work};
@@ -150,6 +150,12 @@ impl Context {
     #[must_use]
     pub fn now_ms(&self) -> u64 {
         self.ports.cluster.now_ms()
+    }
+
+    /// Whether the previous release can no longer run in this cluster, so that this release's formats may be used.
+    #[must_use]
+    pub fn has_release_formats(&self) -> bool {
+        self.ports.cluster.version() >= RELEASE_CLUSTER_VERSION
     }
 
     /// The policy for sellers' balances, if the site pays balances.

@@ -12,6 +12,9 @@ use marketplace::{
 use std::sync::Arc;
 use tokio::sync::watch;
 
+/// The cluster version of this release's formats, as in `raft_store::state::cluster_version`.
+pub const RELEASE_CLUSTER_VERSION: u32 = 9;
+
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
@@ -27,6 +30,9 @@ pub type EncodeRequest<'a> = dyn Fn() -> Bytes + Sync + 'a;
 /// The cluster's records, auctions and accounts.
 #[erased::boxed]
 pub trait Cluster: Send + Sync + 'static {
+    /// The cluster version, as this node knows it.
+    fn version(&self) -> u32;
+
     /// Unix time in milliseconds.
     fn now_ms(&self) -> u64;
 

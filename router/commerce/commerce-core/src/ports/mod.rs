@@ -4,7 +4,7 @@ mod cluster;
 pub mod mail;
 mod messages;
 
-pub use cluster::{Cluster, Consistency, EncodeRequest};
+pub use cluster::{Cluster, Consistency, EncodeRequest, RELEASE_CLUSTER_VERSION};
 pub use commerce_types::{
     activity as charge_activity, cards,
     charges::Charges,

@@ -8,7 +8,10 @@ use crate::{
     activity::Activity,
     context::Context,
     options::Options,
-    ports::{Cluster, Consistency, DeliveryResult, EncodeRequest, Endpoint, Notifier, Ports, WebhookSender},
+    ports::{
+        Cluster, Consistency, DeliveryResult, EncodeRequest, Endpoint, Notifier, Ports, RELEASE_CLUSTER_VERSION,
+        WebhookSender,
+    },
 };
 use auction::{AuctionId, AuctionView, Command, Event, Id, Verdict};
 use bytes::Bytes;
@@ -42,6 +45,8 @@ pub enum CommitFault {
 #[derive(Default)]
 struct MemoryState {
     shard: MemoryShard,
+    /// `None` is this release's.
+    version: Option<u32>,
     requests: u64,
     pushed: Vec<Id>,
     /// The number of commits that succeed before the fault.
@@ -76,6 +81,11 @@ impl MemoryCluster {
         Arc::new(Context::new(Options::default(), ports, Vec::new(), Vec::new(), None))
     }
 
+    /// Replaces the cluster version.
+    pub fn set_version(&self, version: u32) {
+        self.state.lock().version = Some(version);
+    }
+
     /// Injects `fault` into the commit that follows the next `after` ones.
     pub fn fail_commit(&self, after: u64, fault: CommitFault) {
         self.state.lock().fault = Some((after, fault));
@@ -105,6 +115,10 @@ impl MemoryCluster {
 
 #[erased::boxed]
 impl Cluster for MemoryCluster {
+    fn version(&self) -> u32 {
+        self.state.lock().version.unwrap_or(RELEASE_CLUSTER_VERSION)
+    }
+
     fn now_ms(&self) -> u64 {
         START_MS + self.started.elapsed().as_millis() as u64
     }

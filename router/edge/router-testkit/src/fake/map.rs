@@ -8,7 +8,7 @@ use placement::{
 use std::sync::Arc;
 
 /// The version at which a new cluster starts.
-const NEWEST_VERSION: u32 = 8;
+const NEWEST_VERSION: u32 = 9;
 
 pub(crate) const NODES: [u64; 3] = [1, 2, 3];
 
@@ -69,6 +69,11 @@ impl Fake {
 
     pub fn set_mode(&self, mode: placement::ClusterMode) {
         self.map.send_modify(|map| Arc::make_mut(map).run_state.mode = mode);
+    }
+
+    pub fn set_cluster_version(&self, version: u32) {
+        self.map
+            .send_modify(|map| Arc::make_mut(map).rebalance.cluster_version = version);
     }
 
     /// Publishes the next map, as each step of a real restore does.
