@@ -28,12 +28,10 @@ pub(crate) fn register(registry: &mut Registry) {
     registry.operation::<UpdateDeadline>().job::<EndGrace>();
 }
 
-/// Each notice about the identity replaces the previous one.
 pub(crate) fn notify(tx: &mut Transaction<'_>, kind: ActivityKind) -> Result<()> {
     let activity = Activity {
-        id: "identity".into(),
         area: Area::Account,
-        ..Activity::new(kind, "", tx.now_ms())
+        ..Activity::new(kind, tx.now_ms().to_string(), tx.now_ms())
     };
     let seller = tx.partition();
     inbox::emit(tx, seller, activity)

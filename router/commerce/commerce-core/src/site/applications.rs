@@ -190,10 +190,8 @@ fn decision_activity(application: &SellerApplication) -> Option<Activity> {
         ApplicationStatus::Rejected => ActivityKind::ApplicationRejected,
     };
     Some(Activity {
-        // Either decision replaces the other.
-        id: "application".into(),
         area: Area::Account,
-        ..Activity::new(kind, "", application.changed_ms)
+        ..Activity::new(kind, application.changed_ms.to_string(), application.changed_ms)
     })
 }
 
