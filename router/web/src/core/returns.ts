@@ -20,6 +20,14 @@ export const openReturn = (lot: Returnable): (typeof OPEN_STAGES)[number] | unde
 /** An accepted return ends a sale with the same status and reason as a cancellation. */
 export const wasReturned = (lot: Returnable): boolean => (lot.withdrawal?.stage ?? lot.withdrawal_stage) === 'accepted';
 
+/** Why a sale has ended. The server records a refund, after a problem report too, as a cancellation by whoever granted it. */
+export function endReason(order: Returnable & Pick<OrderPage, 'state' | 'cancel_reason'>) {
+  const { state, cancel_reason: reason } = order;
+  if (reason && wasReturned(order)) return 'returned';
+  const isRefund = state === 'refund_due' || state === 'refunded';
+  return isRefund && (reason === 'seller' || reason === 'operator') ? (`${reason}_refund` as const) : reason;
+}
+
 export function lotsFor(action: ReturnAction, order: OrderPage): Pick<OrderLot, 'auction' | 'title'>[] {
   if (action === 'withdraw') return order.withdrawal_quote?.lots ?? [];
   return order.lots.filter((lot) => lot.withdrawal_stage === order.withdrawal?.stage);

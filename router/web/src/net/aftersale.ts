@@ -3,6 +3,7 @@ import type { AfterSale, OrderMessage, OrderRating, ProblemReason } from '../cor
 import type { components } from '../core/openapi';
 import type { OrderRef } from '../core/order';
 import { ask, call } from './api';
+import { type Etag, ifMatch } from './precondition';
 import type { Hat } from './session';
 
 type Schemas = components['schemas'];
@@ -12,7 +13,7 @@ const PHOTO_TIMEOUT_MS = 60_000;
 
 const target = ({ auction: id, offer }: OrderRef, hat: Hat) => ({ at: { id }, query: { offer }, hat });
 
-export const getAfterSale = (order: OrderRef, hat: Hat, signal: AbortSignal): Promise<AfterSale> =>
+export const getAfterSale = (order: OrderRef, hat: Hat, signal?: AbortSignal): Promise<AfterSale> =>
   ask('get', '/api/v1/orders/{id}/after-sale', { ...target(order, hat), signal, once: true });
 
 /** The page of messages below a number, or the newest page. Oldest first. */
@@ -54,20 +55,28 @@ export const markMessagesRead = (order: OrderRef, hat: Hat, upTo: number): Promi
   ask('put', '/api/v1/orders/{id}/messages/read', { ...target(order, hat), body: { up_to: upTo } });
 export const listUnreadOrders = async (hat: Hat, signal: AbortSignal): Promise<Schemas['UnreadOrder'][]> =>
   (await ask('get', '/api/v1/me/unread-orders', { hat, signal, once: true })).items;
-export const rateOrder = (order: OrderRef, hat: Hat, stars: number, comment: string): Promise<OrderRating> =>
-  ask('put', '/api/v1/orders/{id}/rating', { ...target(order, hat), body: { stars, comment } });
-export const removeRating = (order: OrderRef): Promise<unknown> =>
-  ask('delete', '/api/v1/admin/orders/{id}/rating', target(order, 'bidder'));
+export const rateOrder = (
+  order: OrderRef,
+  hat: Hat,
+  body: { stars: number; comment: string },
+  etag: Etag,
+): Promise<OrderRating> => ask('put', '/api/v1/orders/{id}/rating', { ...target(order, hat), body, ...ifMatch(etag) });
+export const removeRating = (order: OrderRef, etag: Etag): Promise<unknown> =>
+  ask('delete', '/api/v1/admin/orders/{id}/rating', { ...target(order, 'bidder'), ...ifMatch(etag) });
 export const listSellerRatings = async (id: string, signal: AbortSignal): Promise<OrderRating[]> =>
   (await ask('get', '/api/v1/sellers/{id}/ratings', { at: { id }, signal, once: true })).items;
 export const listDisputes = (cursor: string | undefined, signal: AbortSignal): Promise<Schemas['DisputeQueue']> =>
   ask('get', '/api/v1/admin/disputes', { query: cursor ? { cursor } : {}, hat: 'bidder', signal });
-export const listChargebacks = async (order: OrderRef, hat: Hat, signal: AbortSignal): Promise<ChargebackDetails[]> =>
+export const listChargebacks = async (order: OrderRef, hat: Hat, signal?: AbortSignal): Promise<ChargebackDetails[]> =>
   (await ask('get', '/api/v1/orders/{id}/chargebacks', { ...target(order, hat), signal })).items;
 export const saveChargebackStatement = (
   order: OrderRef,
   hat: Hat,
-  chargeback: string,
+  { id: chargeback, etag }: ChargebackDetails,
   text: string,
 ): Promise<unknown> =>
-  ask('put', '/api/v1/orders/{id}/chargebacks/statement', { ...target(order, hat), body: { chargeback, text } });
+  ask('put', '/api/v1/orders/{id}/chargebacks/statement', {
+    ...target(order, hat),
+    body: { chargeback, text },
+    ...ifMatch(etag),
+  });

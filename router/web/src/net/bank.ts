@@ -3,6 +3,7 @@ import type { BankAccountSettings, BankFile, BankImportReport } from '../core/ba
 import type { components } from '../core/openapi';
 import { ask } from './api';
 import { download, PAGE_TIMEOUT_MS } from './books';
+import { type Etag, ifMatch } from './precondition';
 
 type Schemas = components['schemas'];
 
@@ -10,11 +11,11 @@ type Schemas = components['schemas'];
 const HOLDER_TIMEOUT_MS = 70_000;
 const AS_STAFF = { hat: 'bidder', ms: PAGE_TIMEOUT_MS } as const;
 
-export const getBankAccount = (signal: AbortSignal): Promise<BankAccountSettings> =>
+export const getBankAccount = (signal?: AbortSignal): Promise<BankAccountSettings> =>
   ask('get', '/api/v1/me/bank-account', { hat: 'seller', signal });
 /** It is not retried, because a seller has only a few attempts. */
-export const saveBankAccount = (body: Schemas['NewBankAccount']): Promise<BankAccountSettings> =>
-  ask('put', '/api/v1/me/bank-account', { body, hat: 'seller', once: true, ms: HOLDER_TIMEOUT_MS });
+export const saveBankAccount = (body: Schemas['NewBankAccount'], etag: Etag): Promise<BankAccountSettings> =>
+  ask('put', '/api/v1/me/bank-account', { body, hat: 'seller', once: true, ms: HOLDER_TIMEOUT_MS, ...ifMatch(etag) });
 export const getSellerBankAccount = (id: string, signal: AbortSignal): Promise<BankAccountSettings> =>
   ask('get', '/api/v1/admin/users/{id}/bank-account', { at: { id }, signal, ...AS_STAFF });
 

@@ -14,6 +14,7 @@ import type { OrderSearchParams } from '../core/salesreport';
 import { localStore } from '../storage';
 import { ask, call, problemOf } from './api';
 import { getWallet } from './payments';
+import { type Etag, ifMatch } from './precondition';
 import { guestSession, hasAccount, type Hat, ready, type Session, signedIn, users } from './session';
 
 type Schemas = components['schemas'];
@@ -82,20 +83,18 @@ export const getQuote = (id: string, combine: boolean, to?: { country: string; p
   ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine, ...to }, hat: 'bidder' });
 export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> =>
   ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' });
-export const actOnOrder = ({ auction: id, offer }: OrderRef, hat: Hat, body: OrderActionRequest): Promise<OrderPage> =>
-  ask('post', '/api/v1/orders/{id}/actions', { at: { id }, query: { offer }, body, hat });
-/** Requests with the same `key` refund once. */
-export const refundPart = (
+/** With `etag`, it fails if the order has changed. Requests with the same `key` act once. */
+export const actOnOrder = (
   { auction: id, offer }: OrderRef,
   hat: Hat,
-  amount: number,
-  key: string,
+  body: OrderActionRequest,
+  { etag, key }: { etag?: Etag; key?: string | undefined } = {},
 ): Promise<OrderPage> =>
   ask('post', '/api/v1/orders/{id}/actions', {
     at: { id },
     query: { offer },
-    body: { action: 'refund_part', amount },
-    headers: { 'Idempotency-Key': key },
+    body,
+    headers: { ...ifMatch(etag).headers, ...(key && { 'Idempotency-Key': key }) },
     hat,
   });
 export const markPaid = (id: string, body: Schemas['ExternalPayment']): Promise<OrderPage> =>
@@ -128,5 +127,5 @@ export const exportSales = async (format: 'xlsx' | 'csv'): Promise<Blob> =>
   ).blob();
 export const getSellerSettings = (): Promise<SellerSettings> =>
   ask('get', '/api/v1/me/seller-settings', { hat: 'seller' });
-export const saveSellerSettings = (body: SellerSettings): Promise<SellerSettings> =>
-  ask('put', '/api/v1/me/seller-settings', { body, hat: 'seller' });
+export const saveSellerSettings = ({ etag, ...body }: SellerSettings): Promise<SellerSettings> =>
+  ask('put', '/api/v1/me/seller-settings', { body, hat: 'seller', ...ifMatch(etag) });

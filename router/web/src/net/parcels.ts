@@ -44,12 +44,17 @@ export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Pro
   if (!now || now.state !== first?.state || JSON.stringify(now.address) !== JSON.stringify(parcel.address)) {
     throw new Refused(STALE);
   }
-  await actOnOrder(now, hat, {
-    action: 'ship',
-    carrier: shipment.carrier,
-    tracking_number: shipment.trackingNumber,
-    ...(packed.length > 0 && { lots: packed.map(({ auction }) => auction) }),
-  }).catch((caught: unknown) => {
+  await actOnOrder(
+    now,
+    hat,
+    {
+      action: 'ship',
+      carrier: shipment.carrier,
+      tracking_number: shipment.trackingNumber,
+      ...(packed.length > 0 && { lots: packed.map(({ auction }) => auction) }),
+    },
+    { etag: now.etag },
+  ).catch((caught: unknown) => {
     // The server names `lots` if one of the others has been canceled, disputed or shipped.
     throw problemOf(caught).field === 'lots' ? new Refused(STALE) : caught;
   });

@@ -2,15 +2,17 @@
 import type { ShippingAddress } from '../core/order';
 import type { PaymentSetup, PayoutStatus, StaffPayoutAccount, Wallet } from '../core/payments';
 import { ask } from './api';
+import { type Etag, ifMatch } from './precondition';
 
 export const getPaymentSetup = (): Promise<PaymentSetup> => ask('get', '/api/v1/payments', {});
 
 /** Also finishes a card setup that the buyer has completed. */
 export const getWallet = (signal?: AbortSignal): Promise<Wallet> =>
   ask('get', '/api/v1/me/wallet', { hat: 'bidder', signal });
-export const saveAddress = (body: ShippingAddress): Promise<Wallet> =>
-  ask('put', '/api/v1/me/wallet/address', { body, hat: 'bidder' });
-export const removeAddress = (): Promise<Wallet> => ask('delete', '/api/v1/me/wallet/address', { hat: 'bidder' });
+export const saveAddress = (body: ShippingAddress, etag: Etag): Promise<Wallet> =>
+  ask('put', '/api/v1/me/wallet/address', { body, hat: 'bidder', ...ifMatch(etag) });
+export const removeAddress = (etag: Etag): Promise<Wallet> =>
+  ask('delete', '/api/v1/me/wallet/address', { hat: 'bidder', ...ifMatch(etag) });
 export const removeCard = (): Promise<Wallet> => ask('delete', '/api/v1/me/wallet/card', { hat: 'bidder' });
 /** Returns the URL of the processor's page. */
 export const startCardSetup = async (returnPath: string): Promise<string> =>

@@ -3,6 +3,7 @@ import type { components } from '../core/openapi';
 import type { ReturnRules } from '../core/returns';
 import { ask } from './api';
 import type { Hat } from './client';
+import { type Etag, ifMatch } from './precondition';
 
 type Schemas = components['schemas'];
 type Site = Schemas['SiteLinks'];
@@ -20,27 +21,36 @@ const UPLOAD_TIMEOUT_MS = 30_000;
 
 export const getSettings = (signal?: AbortSignal): Promise<SiteSettings> =>
   ask('get', '/api/v1/admin/site', { hat, signal });
-export const saveSettings = (body: SiteSettings): Promise<SiteSettings> =>
-  ask('put', '/api/v1/admin/site', { body, hat });
+export const saveSettings = ({ etag, ...body }: SiteSettings): Promise<SiteSettings> =>
+  ask('put', '/api/v1/admin/site', { body, hat, ...ifMatch(etag) });
 export const saveLogo = (png: string): Promise<Site> =>
   ask('put', '/api/v1/admin/site/logo', { body: { png }, hat, ms: UPLOAD_TIMEOUT_MS });
-export const getReturnRules = (signal: AbortSignal): Promise<ReturnRules> =>
+export const getReturnRules = (signal?: AbortSignal): Promise<ReturnRules> =>
   ask('get', '/api/v1/admin/site/returns', { hat, signal });
-export const saveReturnRules = (body: ReturnRules): Promise<ReturnRules> =>
-  ask('put', '/api/v1/admin/site/returns', { body, hat });
-export const getSiteShipping = (signal: AbortSignal): Promise<Schemas['SiteShipping']> =>
+export const saveReturnRules = ({ etag, ...body }: ReturnRules): Promise<ReturnRules> =>
+  ask('put', '/api/v1/admin/site/returns', { body, hat, ...ifMatch(etag) });
+export const getSiteShipping = (signal?: AbortSignal): Promise<Schemas['SiteShipping']> =>
   ask('get', '/api/v1/admin/site/shipping', { hat, signal });
-export const saveSiteShipping = (body: Schemas['SiteShipping']): Promise<Schemas['SiteShipping']> =>
-  ask('put', '/api/v1/admin/site/shipping', { body, hat });
+export const saveSiteShipping = ({ etag, ...body }: Schemas['SiteShipping']): Promise<Schemas['SiteShipping']> =>
+  ask('put', '/api/v1/admin/site/shipping', { body, hat, ...ifMatch(etag) });
 export const removeLogo = (): Promise<Site> => ask('delete', '/api/v1/admin/site/logo', { hat });
 
 /** Without a `version`, gets the one in force. */
 export const getDocument = (document: DocumentName, version?: number, signal?: AbortSignal): Promise<SiteDocument> =>
   ask('get', '/api/v1/site/documents/{document}', { at: { document }, query: version ? { version } : {}, signal });
-export const publishDocument = (document: DocumentName, body: Schemas['NewDocument']): Promise<Site> =>
-  ask('put', '/api/v1/admin/site/documents/{document}', { at: { document }, body, hat, ms: UPLOAD_TIMEOUT_MS });
-export const withdrawDocument = (document: DocumentName): Promise<Site> =>
-  ask('delete', '/api/v1/admin/site/documents/{document}', { at: { document }, hat });
+/** The document in force, past any cache. */
+export const getCurrentDocument = (document: DocumentName): Promise<SiteDocument> =>
+  ask('get', '/api/v1/site/documents/{document}', { at: { document }, hat });
+export const publishDocument = (document: DocumentName, body: Schemas['NewDocument'], etag: Etag): Promise<Site> =>
+  ask('put', '/api/v1/admin/site/documents/{document}', {
+    at: { document },
+    body,
+    hat,
+    ms: UPLOAD_TIMEOUT_MS,
+    ...ifMatch(etag),
+  });
+export const withdrawDocument = (document: DocumentName, etag: Etag): Promise<Site> =>
+  ask('delete', '/api/v1/admin/site/documents/{document}', { at: { document }, hat, ...ifMatch(etag) });
 
 export const getPendingDocuments = async (as: Hat, signal: AbortSignal): Promise<DocumentRef[]> =>
   (await ask('get', '/api/v1/me/consents', { hat: as, signal })).pending;
@@ -49,11 +59,16 @@ export function acceptDocuments(as: Hat, documents: DocumentRef[]): Promise<unkn
   return ask('post', '/api/v1/me/consents', { body, hat: as });
 }
 
-export const getApproval = (signal: AbortSignal): Promise<SellerApproval> =>
+export const getApproval = (signal?: AbortSignal): Promise<SellerApproval> =>
   ask('get', '/api/v1/me/seller-application', { hat: 'seller', signal });
-export const applyToSell = (message: string): Promise<SellerApproval> =>
-  ask('put', '/api/v1/me/seller-application', { body: { message }, hat: 'seller' });
+export const applyToSell = (message: string, etag: Etag): Promise<SellerApproval> =>
+  ask('put', '/api/v1/me/seller-application', { body: { message }, hat: 'seller', ...ifMatch(etag) });
 export const listApplications = (status: ApprovalStatus, cursor?: string): Promise<ApplicationPage> =>
   ask('get', '/api/v1/admin/seller-applications', { query: { status, ...(cursor && { cursor }) }, hat });
-export const decideApplication = (id: string, approved: boolean, note: string): Promise<SellerApplication> =>
-  ask('put', '/api/v1/admin/seller-applications/{id}', { at: { id }, body: { approved, note }, hat });
+export const decideApplication = (
+  id: string,
+  approved: boolean,
+  note: string,
+  etag?: Etag,
+): Promise<SellerApplication> =>
+  ask('put', '/api/v1/admin/seller-applications/{id}', { at: { id }, body: { approved, note }, hat, ...ifMatch(etag) });

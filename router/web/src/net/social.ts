@@ -1,6 +1,8 @@
 /** API calls for seller profiles, follows, reports and the staff's user search. */
-import type { components } from '../core/openapi';
+import type { components, paths } from '../core/openapi';
 import { ask } from './api';
+import type { Body } from './client';
+import { type Etag, ifMatch } from './precondition';
 
 type Schemas = components['schemas'];
 export type SiteLinks = Schemas['SiteLinks'];
@@ -22,7 +24,8 @@ export const getReputation = (id: string, signal: AbortSignal): Promise<Schemas[
   ask('get', '/api/v1/sellers/{id}/reputation', { at: { id }, signal, once: true });
 export const listSellerShows = async (seller: string, signal: AbortSignal): Promise<Schemas['Show'][]> =>
   (await ask('get', '/api/v1/shows', { query: { seller }, signal })).items;
-export const saveBio = (bio: string): Promise<unknown> => ask('put', '/api/v1/me/profile', { body: { bio }, hat });
+export const saveBio = (bio: string, etag: Etag): Promise<unknown> =>
+  ask('put', '/api/v1/me/profile', { body: { bio }, hat, ...ifMatch(etag) });
 export const setFollowing = (id: string, following: boolean): Promise<unknown> =>
   ask(following ? 'put' : 'delete', '/api/v1/me/following/{id}', { at: { id }, hat });
 export const listFollowing = (): Promise<Schemas['FollowedSellers']> => ask('get', '/api/v1/me/following', { hat });
@@ -32,15 +35,9 @@ export const sendReport = (target: ReportTarget, reason: ReportReason, note: str
   ask('post', '/api/v1/reports', { body: { ...target, reason, note }, hat });
 export const listReports = (status: 'open' | 'closed', cursor?: string): Promise<Schemas['ReportCasePage']> =>
   ask('get', '/api/v1/admin/reports', { query: { status, ...(cursor && { cursor }) }, hat });
-export const resolveReport = (id: string, outcome: 'actioned' | 'dismissed', note: string): Promise<unknown> =>
-  ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body: { outcome, note }, hat });
-/** Ends a reported show, and closes its case. */
-export const endReportedShow = (id: string, note: string): Promise<unknown> =>
-  ask('post', '/api/v1/admin/reports/{case}/resolve', {
-    at: { case: id },
-    body: { outcome: 'actioned', note, end_show: true },
-    hat,
-  });
+export type Resolution = Body<paths['/api/v1/admin/reports/{case}/resolve']['post']>;
+export const resolveReport = ({ id, etag }: ReportCase, body: Resolution): Promise<unknown> =>
+  ask('post', '/api/v1/admin/reports/{case}/resolve', { at: { case: id }, body, hat, ...ifMatch(etag) });
 export const searchUsersByPrefix = async (q: string): Promise<UserMatch[]> =>
   (await ask('get', '/api/v1/admin/users', { query: { q, prefix: true }, hat })).items;
 export const searchUsers = async (q: string, exact = false): Promise<UserMatch[]> =>

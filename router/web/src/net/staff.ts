@@ -2,11 +2,12 @@
 import type { paths } from '../core/openapi';
 import { ask } from './api';
 import type { Body } from './client';
+import { type Etag, ifMatch } from './precondition';
 
 export const lookUp = (id: string) => ask('get', '/api/v1/admin/users/{id}', { at: { id }, hat: 'bidder' });
 
-export const updateUser = (id: string, body: Body<paths['/api/v1/admin/users/{id}']['put']>) =>
-  ask('put', '/api/v1/admin/users/{id}', { at: { id }, body, hat: 'bidder' });
+export const updateUser = (id: string, body: Body<paths['/api/v1/admin/users/{id}']['put']>, etag: Etag) =>
+  ask('put', '/api/v1/admin/users/{id}', { at: { id }, body, hat: 'bidder', ...ifMatch(etag) });
 
 export const listAuditEntries = (cursor?: string, kind?: 'action' | 'read') =>
   ask('get', '/api/v1/admin/audit', {

@@ -3,14 +3,15 @@ import type { components } from '../core/openapi';
 import { type SellerYear, type SiteTax, sumPages, type TaxSums } from '../core/tax';
 import { ask } from './api';
 import { download, hatFor, PAGE_TIMEOUT_MS, type SheetFormat } from './books';
+import { ifMatch } from './precondition';
 
 type Schemas = components['schemas'];
 const STAFF = { hat: 'bidder', ms: PAGE_TIMEOUT_MS } as const;
 
-export const getSiteTax = (signal: AbortSignal): Promise<SiteTax> =>
+export const getSiteTax = (signal?: AbortSignal): Promise<SiteTax> =>
   ask('get', '/api/v1/admin/site/tax', { ...STAFF, signal });
-export const saveSiteTax = (body: SiteTax): Promise<SiteTax> =>
-  ask('put', '/api/v1/admin/site/tax', { ...STAFF, body });
+export const saveSiteTax = ({ etag, ...body }: SiteTax): Promise<SiteTax> =>
+  ask('put', '/api/v1/admin/site/tax', { ...STAFF, body, ...ifMatch(etag) });
 
 export const listInvoices = (
   seller: string | undefined,

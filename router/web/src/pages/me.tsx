@@ -4,15 +4,12 @@ import { useEffect, useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import type { Account, User } from '../core/types';
 import { t } from '../i18n';
-import { getMe } from '../net/account';
-import { ignoreNotFound } from '../net/api';
 import { arriving, hasAccount, isModerator, oversees, users } from '../net/session';
-import { getSeller } from '../net/social';
 import { useSingleAction } from '../state/action';
 import { useTitle } from '../state/chrome';
 import { ProfileImages } from '../ui/account/images';
 import { Preferences } from '../ui/account/preferences';
-import { FollowedSellers, ProfileForm } from '../ui/account/profile';
+import { FollowedSellers, loadProfile, type Profile, ProfileForm } from '../ui/account/profile';
 import { Devices, PersonalData, SignInMethods } from '../ui/account/security';
 import { Bag, Bookmark, Box, Camera, Forward, Server, Shield } from '../ui/icons';
 import { Avatar } from '../ui/kit/avatar';
@@ -47,17 +44,14 @@ function Visitor({ guest }: { guest: User | undefined }): VNode {
 }
 
 function Member({ user }: { user: User }): VNode {
-  const [loaded, setLoaded] = useState<{ me: Account; bio: string } | undefined>(undefined);
+  const [loaded, setLoaded] = useState<Profile | undefined>(undefined);
   const { problem, run } = useSingleAction();
-  const load = () => run(async () => {
-    const [me, seller] = await Promise.all([getMe(), getSeller(user.id).catch(ignoreNotFound)]);
-    setLoaded({ me, bio: seller?.bio ?? '' });
-  });
+  const load = () => run(async () => setLoaded(await loadProfile(user.id)));
   useEffect(load, []);
   if (problem) return <div class="page-end"><ErrorLine problem={problem} /><button type="button" class="button soft" onClick={load}>{t('ui.retry')}</button></div>;
   if (!loaded) return <SkeletonRows count={5} />;
-  const { me, bio } = loaded;
-  const setMe = (next: Account) => setLoaded({ me: next, bio });
+  const { me } = loaded;
+  const setMe = (next: Account) => setLoaded({ ...loaded, me: next });
   return (
     <>
       <div class="account-head">
@@ -75,7 +69,7 @@ function Member({ user }: { user: User }): VNode {
         {(oversees.value || isModerator.value) && <a href="/staff"><Shield />{t('nav.staff')}</a>}
         {oversees.value && <a href="/cluster"><Server />{t('nav.cluster')}</a>}
       </nav>
-      <ProfileForm me={me} bio={bio} onSaved={setLoaded} />
+      <ProfileForm profile={loaded} onSaved={setLoaded} />
       <ProfileImages id={me.id} name={me.name} />
       <WalletPanel />
       <FollowedSellers />

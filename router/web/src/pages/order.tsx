@@ -5,7 +5,7 @@ import { billedLots } from '../core/bill';
 import { trackingUrl } from '../core/carriers';
 import { isMember } from '../core/names';
 import { hasEnded, isPayable, isUnpaid, milestones, offerInQuery, type OrderPage, type OrderRef } from '../core/order';
-import { openReturn, wasReturned } from '../core/returns';
+import { endReason, openReturn, wasReturned } from '../core/returns';
 import { href } from '../core/routes';
 import { locale, money, t, when, withStrings } from '../i18n';
 import { ignoreNotFound } from '../net/api';
@@ -194,7 +194,7 @@ function OrderBody({
 
 function Status({ order }: { order: OrderPage }): VNode {
   const { state, role, due_ms: dueMs } = order;
-  const cancelReason = order.cancel_reason && wasReturned(order) ? 'returned' : order.cancel_reason;
+  const cancelReason = endReason(order);
   if (!order.seller_active && role === 'buyer' && isUnpaid(state)) {
     return (
       <div class="banner bad" role="alert" data-testid="do-not-pay">
@@ -288,13 +288,7 @@ function AddressPanel({
       </div>
       <AddressView address={address} />
       {isCorrecting && (
-        <AddressCorrection
-          order={order}
-          hat={hat}
-          current={address}
-          onChange={onChange}
-          onClose={() => setCorrecting(false)}
-        />
+        <AddressCorrection order={order} hat={hat} onChange={onChange} onClose={() => setCorrecting(false)} />
       )}
     </section>
   );

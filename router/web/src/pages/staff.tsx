@@ -13,7 +13,7 @@ import { EmptyState } from '../ui/kit/states';
 import { currentTab, namedTab, Tabs } from '../ui/kit/tabs';
 import { opensOnSetup } from '../ui/setup/landing';
 import { Ways } from '../ui/signin';
-import { queueLength, useArrivals, USER_LISTS } from '../ui/staff/queues';
+import { queueLength, USER_LISTS } from '../ui/staff/queues';
 import { Reports } from '../ui/staff/reports';
 import '../styles/staff.css';
 
@@ -48,8 +48,6 @@ export default function Staff(): VNode {
   // A link still opens the payout files and the invoices, because they outlast their settings.
   const offered = TABS.filter((tab) => tab === shown || (isInUse[tab] ?? true));
   const View = VIEWS[shown];
-  // The Users tab reloads only its list, and keeps a search.
-  const arrivals = useArrivals(shown === 'users' ? undefined : shown);
   return (
     <div class="staff" data-testid="staff">
       <div class="panel-head">
@@ -60,7 +58,7 @@ export default function Staff(): VNode {
         {oversees.value && <a class="button soft small" href="/cluster"><Server />{t('nav.cluster')}</a>}
       </div>
       {oversees.value && <Tabs tabs={offered} current={shown} label={t('staff.title')} name={(tab) => t(`staff.tab.${tab}`)} badge={(tab) => badgeText(queueLength(tab))} />}
-      {isStaff ? <View key={arrivals} /> : <EmptyState icon={<Shield />} title={t('staff.only')}>{!hasAccount.value && <Ways required />}</EmptyState>}
+      {isStaff ? <View /> : <EmptyState icon={<Shield />} title={t('staff.only')}>{!hasAccount.value && <Ways required />}</EmptyState>}
     </div>
   );
 }

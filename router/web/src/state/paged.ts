@@ -20,6 +20,8 @@ export interface Paged<T> extends PagedState<T> {
   /** Loads the next page, or retries the one that failed. */
   more: () => void;
   update: (change: (items: T[]) => T[]) => void;
+  /** Reads the loaded pages again, and returns their items. `merge` chooses what to show. A failure changes nothing. */
+  refresh: (merge?: (current: T[], shown: T[]) => T[]) => Promise<T[]>;
 }
 
 /** `load` is fixed for the component's life: give the component a `key` to start over. `restored` skips the first load. */
@@ -38,7 +40,7 @@ export function usePaged<T>(
       for (let empty = 1; page.items.length === 0 && page.next && empty < EMPTY_PAGES_MAX; empty += 1)
         page = await load(page.next, abort.signal);
       setState(({ items = [] }) => ({
-        items: [...items, ...page.items],
+        items: [...(cursor ? items : []), ...page.items],
         next: page.next ?? undefined,
         isLoading: false,
         problem: undefined,
@@ -47,12 +49,24 @@ export function usePaged<T>(
       setState((before) => ({ ...before, isLoading: false, problem: problemOf(caught) }));
     }
   };
+  const refresh: Paged<T>['refresh'] = async (merge = (current) => current) => {
+    const current: T[] = [];
+    let next: string | undefined;
+    do {
+      const page = await load(next, abort.signal);
+      current.push(...page.items);
+      next = page.next ?? undefined;
+    } while (next && current.length <= (state.items?.length ?? 0));
+    setState(({ items = [] }) => ({ items: merge(current, items), next, isLoading: false, problem: undefined }));
+    return current;
+  };
   useEffect(() => {
     if (!restored) void fetchPage(undefined);
     return () => abort.abort();
   }, []);
   return {
     ...state,
+    refresh,
     more: () => void (state.isLoading || fetchPage(state.next)),
     update: (change) => setState((before) => ({ ...before, items: change(before.items ?? []) })),
   };

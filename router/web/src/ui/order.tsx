@@ -88,7 +88,7 @@ function BuyerButtons({ order, hat, isOffer, onChange }: { order: OrderPage; hat
   const action = isOffer ? 'decline' : 'cancel';
   const decline = () => {
     setAsking(false);
-    run(async () => onChange(await actOnOrder(order, hat, { action: 'cancel' })));
+    run(async () => onChange(await actOnOrder(order, hat, { action: 'cancel' }, { etag: order.etag })));
   };
   return (
     <>

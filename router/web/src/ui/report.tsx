@@ -1,10 +1,10 @@
 /** The dialog that reports a user, an item or a show to the staff. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { reason, t } from '../i18n';
-import { problemOf } from '../net/api';
+import { t } from '../i18n';
 import { users } from '../net/session';
 import { REPORT_REASONS, type ReportReason, type ReportTarget, sendReport } from '../net/social';
+import { useSingleAction } from '../state/action';
 import { Dialog } from './kit/dialog';
 import { ErrorLine } from './kit/states';
 import { toast } from './kit/toast';
@@ -21,17 +21,15 @@ export function ReportDialog({
 }): VNode {
   const [chosen, setChosen] = useState<ReportReason | undefined>(undefined);
   const [details, setDetails] = useState('');
-  const [error, setError] = useState('');
-  const submit = async (event: Event) => {
+  const { isBusy, problem, run } = useSingleAction();
+  const submit = (event: Event) => {
     event.preventDefault();
     if (!chosen) return;
-    try {
+    run(async () => {
       await sendReport(target, chosen, details.trim());
       toast(t('report.sent'));
       onClose();
-    } catch (caught) {
-      setError(reason(problemOf(caught).code, problemOf(caught)));
-    }
+    });
   };
   return (
     <Dialog title={t('report.action')} onClose={onClose} testId="report">
@@ -39,7 +37,7 @@ export function ReportDialog({
       {!users.bidder.value ? (
         <SignIn hat="bidder" label={t('signin.name')} />
       ) : (
-        <form class="stack" onSubmit={(event) => void submit(event)}>
+        <form class="stack" onSubmit={submit}>
           <fieldset class="plain-list">
             <legend class="quiet">{t('report.why')}</legend>
             {REPORT_REASONS.map((one) => (
@@ -57,10 +55,16 @@ export function ReportDialog({
           </fieldset>
           <label class="field">
             {t('report.details')}
-            <textarea rows={2} maxLength={500} value={details} onInput={(e) => setDetails(e.currentTarget.value)} />
+            <textarea
+              name="note"
+              rows={2}
+              maxLength={500}
+              value={details}
+              onInput={(e) => setDetails(e.currentTarget.value)}
+            />
           </label>
-          <ErrorLine text={error} />
-          <button type="submit" class="button big" disabled={!chosen}>
+          <ErrorLine problem={problem} />
+          <button type="submit" class="button big" disabled={!chosen} aria-disabled={isBusy}>
             {t('report.send')}
           </button>
         </form>

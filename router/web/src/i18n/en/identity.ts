@@ -21,7 +21,6 @@ export const identity = {
   'identity.field.bank_account': 'Bank account or IBAN',
   'identity.optional': '{label} (optional)',
   'identity.badNumber': 'This number isn’t valid for the country. Check it for typos.',
-  'identity.badValue': 'Check this entry.',
   'identity.kind': 'How do you sell?',
   'identity.kind.private': 'Private seller',
   'identity.kind.private.hint': 'You occasionally sell your own things.',

@@ -266,4 +266,11 @@ export const pages = {
   'api.needed': 'required',
   'api.codes': 'Error codes',
   'api.then': 'How to fix it',
+  'ui.outdated': 'Nothing was done, because this has changed. Check it and try again.',
+  'ui.decidedElsewhere': 'Nothing was done, because somebody else has already decided this.',
+  'images.removeText': 'The image is deleted. To get it back, you’ll need to upload it again.',
+  'me.unlinkAsk': 'Unlink {provider}?',
+  'me.unlinkText': 'You’ll no longer be able to sign in to this account with it.',
+  'email.removeAsk': 'Remove this address?',
+  'email.removeText': 'We’ll stop sending email to {address}. To use it again, you’ll need to verify it again.',
 } as const;

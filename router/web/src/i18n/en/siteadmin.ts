@@ -69,4 +69,7 @@ export const siteadmin = {
   'siteadmin.addressSearch': 'Korean address search',
   'siteadmin.addressSearch.hint':
     'Off while empty. Enter a second host name that points to this site, so that Kakao’s script cannot read users’ sessions. Kakao receives the search terms and IP address of buyers who search: say so in your privacy policy.',
+  'siteadmin.document.replaceTitle': 'Publish a new version?',
+  'siteadmin.document.replaceText':
+    'It replaces the version in force, and every user has to accept it before they can bid or sell again. This can’t be undone.',
 } as const;

@@ -285,4 +285,21 @@ export const staff = {
   'bankRestore.warning': 'If a file that you sent is still missing, its sellers will be paid twice.',
   'bankRestore.last': 'ID of the last file exported, by your own records',
   'bankRestore.never': 'We have never exported a file',
+  'sellers.message': 'Application',
+  'staff.closeAsk': 'Close this case?',
+  'staff.closeText': 'This closes its {reports}. A closed case can’t be reopened.',
+  'staff.banAsk': 'Ban {name}?',
+  'staff.banText':
+    'They’re signed out, their video stops, and their shows and open auctions are canceled with all bids. Unbanning doesn’t bring those back. Reason: {reason}',
+  'staff.banEnds': 'These will end:',
+  'staff.banEndsNothing': 'They have no show or open auction.',
+  'staff.removeRoleAsk': 'Remove this role?',
+  'staff.losesOwnAccess': 'You’ll lose access to these tools, and only another operator can give it back.',
+  'staff.losesSeller': 'If they’re broadcasting, their video stops.',
+  'staff.configuredRole': 'Set in auth.operators',
+  'staff.clearStrikesText':
+    'This deletes their strikes ({n}), and lifts a suspension that the strikes caused. This can’t be undone.',
+  'staff.removeMessagesText': 'Everything they wrote disappears from every chat. This can’t be undone.',
+  'staff.removeMessagesYes': 'Delete messages',
+  'exposure.current': 'Limit',
 } as const;

@@ -23,7 +23,6 @@ export const identity: Record<keyof typeof english, string> = {
   'identity.field.bank_account': '은행과 계좌번호',
   'identity.optional': '{label} (선택)',
   'identity.badNumber': '해당 국가에서 쓰는 올바른 번호가 아니에요. 잘못 입력한 곳이 없는지 확인해 주세요.',
-  'identity.badValue': '입력한 내용을 확인해 주세요.',
   'identity.kind': '판매자 유형',
   'identity.kind.private': '개인 판매자',
   'identity.kind.private.hint': '내 물건을 가끔 판매해요.',

@@ -267,4 +267,11 @@ export const pages: Record<keyof typeof english, string> = {
   'api.needed': '필수',
   'api.codes': '오류 코드',
   'api.then': '해결 방법',
+  'ui.outdated': '그사이 내용이 변경되어 처리하지 않았어요. 확인한 뒤 다시 시도해 주세요.',
+  'ui.decidedElsewhere': '다른 사람이 이미 결정해서 처리하지 않았어요.',
+  'images.removeText': '이미지가 삭제돼요. 다시 쓰려면 새로 올려야 해요.',
+  'me.unlinkAsk': '{provider} 연결을 해제할까요?',
+  'me.unlinkText': '이 방법으로는 더 이상 이 계정에 로그인할 수 없어요.',
+  'email.removeAsk': '이 주소를 삭제할까요?',
+  'email.removeText': '{address} 주소로 더 이상 메일을 보내지 않아요. 다시 쓰려면 새로 인증해야 해요.',
 };

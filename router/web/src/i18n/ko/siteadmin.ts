@@ -70,4 +70,7 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.addressSearch': '주소 검색(카카오 우편번호 서비스)',
   'siteadmin.addressSearch.hint':
     '비워 두면 꺼져요. 카카오 스크립트가 로그인 정보를 읽지 못하도록, 이 사이트로 연결되는 별도 도메인을 입력해 주세요. 검색한 구매자의 검색어와 IP 주소가 카카오에 전달되니 개인정보 처리방침에 밝혀 주세요.',
+  'siteadmin.document.replaceTitle': '새 버전을 게시할까요?',
+  'siteadmin.document.replaceText':
+    '현재 버전을 대체하며, 모든 사용자가 다시 동의해야 입찰하거나 판매할 수 있어요. 되돌릴 수 없어요.',
 };

@@ -6,7 +6,7 @@ import { t } from '../../i18n';
 import { deleteImage, type ImageKind, takeDownImages, uploadImage } from '../../net/discovery';
 import { useSingleAction } from '../../state/action';
 import { Avatar, imageRevision, SellerImage } from '../kit/avatar';
-import { Confirm } from '../kit/dialog';
+import { Confirm, confirmAction } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
 import '../../styles/images.css';
@@ -63,12 +63,16 @@ export function ProfileImages({ id, name }: { id: string; name: string }): VNode
     });
   };
   const remove = (kind: ImageKind): void =>
-    run(async () => {
-      await deleteImage(kind);
-      mark(kind, false);
-      reloadImages(id);
-      toast(t('images.removed'));
-    });
+    confirmAction(
+      { title: t(`images.${kind}.remove`), text: t('images.removeText'), yes: t(`images.${kind}.remove`) },
+      () =>
+        run(async () => {
+          await deleteImage(kind);
+          mark(kind, false);
+          reloadImages(id);
+          toast(t('images.removed'));
+        }),
+    );
   return (
     <section class="panel stack profile-images" data-testid="profile-images" aria-busy={isBusy}>
       <div>

@@ -4,43 +4,58 @@ import { useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t } from '../../i18n';
-import { renameMe, takeHandle } from '../../net/account';
-import { listFollowing, saveBio } from '../../net/social';
-import { useSingleAction } from '../../state/action';
+import { getMe, renameMe, takeHandle } from '../../net/account';
+import { ignoreNotFound } from '../../net/api';
+import type { Etag } from '../../net/precondition';
+import { getSeller, listFollowing, saveBio } from '../../net/social';
+import { useEditor } from '../../state/editor';
 import { confirmName } from '../../state/newaccount';
 import { usePaged } from '../../state/paged';
 import { FollowButton } from '../follow';
 import { Avatar } from '../kit/avatar';
-import { submitted } from '../kit/forms';
+import { textProps } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
 import { userName } from '../kit/names';
-import { ErrorLine, PageEnd } from '../kit/states';
+import { PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 
 const HANDLE = /^(?:[a-z][a-z0-9_]{2,19})?$/;
 
-export function ProfileForm({
-  me,
-  bio,
-  onSaved,
-}: {
+export interface Profile {
   me: Account;
   bio: string;
-  onSaved: (saved: { me: Account; bio: string }) => void;
-}): VNode {
-  const { isBusy, problem, run } = useSingleAction();
+  bioEtag: Etag;
+}
+
+export async function loadProfile(id: string): Promise<Profile> {
+  const [me, seller] = await Promise.all([getMe(), getSeller(id).catch(ignoreNotFound)]);
+  return { me, bio: seller?.bio ?? '', bioEtag: seller?.etag };
+}
+
+const toDraft = ({ me, bio }: Profile) => ({ name: me.name, handle: me.handle ?? '', bio });
+
+export function ProfileForm({ profile, onSaved }: { profile: Profile; onSaved: (saved: Profile) => void }): VNode {
+  const load = () => loadProfile(profile.me.id);
+  const editor = useEditor({ record: profile, toDraft, load });
+  const { draft, problem } = editor;
   const [isHandleInvalid, setHandleInvalid] = useState(false);
   const submit = (event: Event) => {
-    const value = submitted(event);
-    const handle = value('handle').replace(/^@/, '').toLowerCase();
+    event.preventDefault();
+    const [name, bio] = [draft.name.trim(), draft.bio.trim()];
+    const handle = draft.handle.trim().replace(/^@/, '').toLowerCase();
     setHandleInvalid(!HANDLE.test(handle));
     if (!HANDLE.test(handle)) return;
-    run(async () => {
+    editor.change({ name, handle, bio });
+    const write = async (shown: Profile): Promise<Profile> => {
       // The handle goes first, because it is the change that is likely to be refused.
-      let saved = handle === (me.handle ?? '') ? me : await takeHandle(handle || null);
-      if (value('name') !== me.name) saved = await renameMe(value('name'));
-      if (value('bio') !== bio) await saveBio(value('bio'));
+      const me = handle === (shown.me.handle ?? '') ? shown.me : await takeHandle(handle || null, shown.me.etag);
+      if (name !== shown.me.name) await renameMe(name, me.etag);
+      if (bio !== shown.bio) await saveBio(bio, shown.bioEtag);
+      return load();
+    };
+    editor.save(write, (saved) => {
       confirmName();
-      onSaved({ me: saved, bio: value('bio') });
+      onSaved(saved);
       toast(t('ui.saved'));
     });
   };
@@ -52,11 +67,10 @@ export function ProfileForm({
         <label for="me-name">{t('signin.name')}</label>
         <input
           id="me-name"
-          name="name"
+          {...textProps(editor, 'name')}
           autocomplete="nickname"
           required
           maxLength={40}
-          defaultValue={me.name}
           aria-describedby="me-name-hint"
         />
         <p class="hint" id="me-name-hint">
@@ -67,12 +81,11 @@ export function ProfileForm({
         <label for="me-handle">{t('me.handle')}</label>
         <input
           id="me-handle"
-          name="handle"
+          {...textProps(editor, 'handle')}
           autocomplete="username"
           autocapitalize="none"
           spellcheck={false}
           maxLength={21}
-          defaultValue={me.handle ?? ''}
           aria-invalid={isHandleInvalid || isTaken}
           aria-describedby="me-handle-hint"
         />
@@ -82,11 +95,15 @@ export function ProfileForm({
       </div>
       <label class="field">
         {t('me.bio')}
-        <textarea id="me-bio" name="bio" rows={3} maxLength={300} defaultValue={bio} />
+        <textarea id="me-bio" {...textProps(editor, 'bio')} rows={3} maxLength={300} />
       </label>
-      {!isTaken && <ErrorLine problem={problem} />}
+      <EditorStatus
+        editor={editor}
+        labels={{ name: t('signin.name'), handle: t('me.handle'), bio: t('me.bio') }}
+        error={isTaken ? '' : undefined}
+      />
       <p>
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('ui.save')}
         </button>
       </p>

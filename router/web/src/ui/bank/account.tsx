@@ -1,20 +1,26 @@
 /** The form in which a seller enters or changes the bank account for payouts. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { type AccountField, type BankAccountSettings, refusedAccountField } from '../../core/bank';
 import { lang, t } from '../../i18n';
 import { getBankAccount, saveBankAccount } from '../../net/bank';
 import { useSingleAction } from '../../state/action';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { usePaged } from '../../state/paged';
 import { processorCurrencies } from '../../state/payments';
 import { submitted } from '../kit/forms';
 import { ErrorLine, PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 import { SimulatedNotice } from '../payments/parts';
-import { AccountDetails } from './details';
+import { AccountDetails, accountNumber } from './details';
 
 const HOUR_MS = 3_600_000;
 const IBAN = 'iban';
+
+const factsOf = (settings: BankAccountSettings): Facts => ({
+  [t('bank.number')]: accountNumber(settings),
+  [t('bank.holder')]: settings.account?.holder,
+});
 
 export function BankAccountEditor({ onSaved }: { onSaved?: (() => void) | undefined }): VNode {
   const list = usePaged(async (_, signal) => ({ items: [await getBankAccount(signal)] }));
@@ -27,6 +33,12 @@ export function BankAccountEditor({ onSaved }: { onSaved?: (() => void) | undefi
     toast(t('ui.saved'));
     onSaved?.();
     window.setTimeout(() => document.getElementById('bank-change')?.focus());
+  };
+  const refresh = async (): Promise<BankAccountSettings> => {
+    const current = await getBankAccount();
+    setEditing(true);
+    list.update(() => [current]);
+    return current;
   };
   return (
     <div class="stack" data-testid="bank-account">
@@ -45,35 +57,30 @@ export function BankAccountEditor({ onSaved }: { onSaved?: (() => void) | undefi
           </button>
         </div>
       )}
-      {(isEditing || !settings.account) && <AccountForm settings={settings} onSaved={show} />}
+      {(isEditing || !settings.account) && <AccountForm settings={settings} refresh={refresh} onSaved={show} />}
     </div>
   );
 }
 
 interface AccountFormProps {
   settings: BankAccountSettings;
+  refresh: () => Promise<BankAccountSettings>;
   onSaved: (settings: BankAccountSettings) => void;
 }
 
-function AccountForm({ settings, onSaved }: AccountFormProps): VNode {
+const control = (name: AccountField) => ({ name, id: `bank-${name}`, required: true });
+
+function AccountForm({ settings, refresh, onSaved }: AccountFormProps): VNode {
   const [bank, setBank] = useState('');
   const { isBusy, problem, run } = useSingleAction();
   const refused = refusedAccountField(problem);
   const isIban = bank === IBAN;
   const isWonOnly = processorCurrencies().join() === 'KRW';
-  useEffect(() => refused && document.getElementById(`bank-${refused}`)?.focus(), [problem]);
   const submit = (event: Event): void => {
     const value = submitted(event);
     const account = { bank_code: isIban ? '' : bank, number: value('number'), holder: value('holder') };
-    run(async () => onSaved(await saveBankAccount(account)));
+    run(() => saveBankAccount(account, settings.etag).then(onSaved, explainOutdated(settings, refresh, factsOf)));
   };
-  const control = (name: AccountField) => ({
-    name,
-    id: `bank-${name}`,
-    required: true,
-    'aria-invalid': refused === name,
-    'aria-describedby': refused === name ? 'bank-error' : undefined,
-  });
   return (
     <form class="stack" onSubmit={submit}>
       <label class="field">
@@ -103,13 +110,7 @@ function AccountForm({ settings, onSaved }: AccountFormProps): VNode {
         </p>
       )}
       <SimulatedNotice />
-      {refused ? (
-        <p class="field-error" id="bank-error" role="alert">
-          {t(`bank.refused.${refused}`)}
-        </p>
-      ) : (
-        <ErrorLine problem={problem} />
-      )}
+      <ErrorLine problem={problem} text={refused && t(`bank.refused.${refused}`)} />
       <div class="order-buttons">
         <button type="submit" class="button" aria-disabled={isBusy}>
           {t(isBusy ? 'bank.checking' : 'ui.save')}

@@ -6,15 +6,20 @@ import { getSellerBankAccount } from '../../net/bank';
 import { usePaged } from '../../state/paged';
 import { PageEnd } from '../kit/states';
 
-export function AccountDetails({ settings: { account, banks } }: { settings: BankAccountSettings }): VNode | null {
+export function accountNumber({ account, banks }: BankAccountSettings): string {
+  const bank = banks.find(({ code }) => code === account?.bank_code);
+  return account ? `${bank?.[`name_${lang.value}`] ?? (account.bank_code || 'IBAN')} ${account.masked_number}` : '';
+}
+
+export function AccountDetails({ settings }: { settings: BankAccountSettings }): VNode | null {
+  const { account } = settings;
   if (!account) return null;
-  const bank = banks.find(({ code }) => code === account.bank_code);
   const isDelayed = account.usable_ms > Math.max(account.changed_ms, Date.now());
   return (
     <>
       <dl class="facts" data-testid="bank-details" data-verified={account.verified}>
         <dt>{t('bank.number')}</dt>
-        <dd>{`${bank?.[`name_${lang.value}`] ?? (account.bank_code || 'IBAN')} ${account.masked_number}`}</dd>
+        <dd>{accountNumber(settings)}</dd>
         <dt>{t('bank.holder')}</dt>
         <dd>
           {account.holder}{' '}

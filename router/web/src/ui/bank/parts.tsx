@@ -6,7 +6,7 @@ import { nameOf, t } from '../../i18n';
 import { Refused } from '../../net/api';
 import { useSingleAction } from '../../state/action';
 import { Dialog } from '../kit/dialog';
-import { submitted } from '../kit/forms';
+import { ignoreEnter, submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 
@@ -86,6 +86,6 @@ export function DecisionDialog({ title, text, onConfirm, onClose, children }: De
 export const ReasonField = ({ label }: { label: string }): VNode => (
   <label class="field">
     {label}
-    <input name="reason" required maxLength={200} autocomplete="off" />
+    <input name="reason" required maxLength={200} autocomplete="off" onKeyDown={ignoreEnter} />
   </label>
 );

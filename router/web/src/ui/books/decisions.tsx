@@ -1,5 +1,5 @@
 /** An operator's decisions about a seller's balance. Each needs a reason, and one with an amount is confirmed. */
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import {
   amountLimit,
@@ -13,13 +13,14 @@ import {
 } from '../../core/books';
 import { freshId } from '../../core/names';
 import { money, t } from '../../i18n';
-import { changeBalance } from '../../net/books';
+import { changeBalance, getBalance } from '../../net/books';
 import { isOperator, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { AmountInput } from '../amount';
 import { Confirm, Dialog } from '../kit/dialog';
-import { submitted } from '../kit/forms';
+import { ignoreEnter, submitted } from '../kit/forms';
 import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
@@ -67,15 +68,40 @@ export function DecisionButtons({ decisions, ...props }: CreditProps & { decisio
   );
 }
 
+const FIGURES = ['pending', 'held', 'available', 'owed', 'commission_owed'] as const;
+
+const factsOf = ({ hold, currencies, pending_credits: credits }: SellerBalance): Facts => ({
+  [t('balance.action.hold')]: hold?.reason,
+  [t('credit.title')]: credits
+    ?.map(({ amount, currency, reason }) => `${money(amount, currency)} (${reason})`)
+    .join('\n'),
+  ...Object.fromEntries(
+    FIGURES.map((name) => [
+      t(`balance.${name}`),
+      currencies.map((sums) => money(sums[name], sums.currency)).join('\n'),
+    ]),
+  ),
+});
+
 function DecisionDialog(props: CreditProps & { decision: Decision; onClose: () => void }): VNode {
-  const { decision, credit, balance, onChange, onClose } = props;
+  const { decision, credit, onChange, onClose } = props;
+  // Polling goes on behind the dialog.
+  const [balance, setBalance] = useState(props.balance);
   // Sending again after a timeout repeats the key, so it cannot change the balance twice.
   const [key] = useState(() => freshId());
   const [reviewed, review] = useState<BalanceAction | undefined>(undefined);
   const { problem, run } = useSingleAction();
+  const refresh = async (): Promise<SellerBalance> => {
+    const current = await getBalance(balance.seller);
+    setBalance(current);
+    onChange(current);
+    return current;
+  };
   const send = (request: BalanceAction) =>
     run(async () => {
-      const next = await changeBalance(balance.seller, { ...request, ...(credit && { credit: credit.id }) }, key);
+      const next = await changeBalance(balance, { ...request, ...(credit && { credit: credit.id }) }, key).catch(
+        explainOutdated(balance, refresh, factsOf),
+      );
       const isWaiting = next.pending_credits?.some(
         ({ amount, reason }) => amount === request.amount && reason === request.reason,
       );
@@ -100,8 +126,9 @@ function DecisionDialog(props: CreditProps & { decision: Decision; onClose: () =
   }
   return (
     <Dialog title={titleOf(decision, credit)} testId="decision" onClose={onClose}>
-      <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send} />
-      <ErrorLine problem={problem} />
+      <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send}>
+        <ErrorLine problem={problem} />
+      </DecisionForm>
     </Dialog>
   );
 }
@@ -110,9 +137,10 @@ interface DecisionFormProps {
   decision: Decision;
   balance: SellerBalance;
   onSubmit: (request: BalanceAction) => void;
+  children: ComponentChildren;
 }
 
-function DecisionForm({ decision, balance, onSubmit }: DecisionFormProps): VNode {
+function DecisionForm({ decision, balance, onSubmit, children }: DecisionFormProps): VNode {
   const known = new Set([...balance.currencies.map((sums) => sums.currency), ...useCurrencies()]);
   const currencies = [...known].filter((code) => amountLimit(decision, balance, code) > 0);
   const [currency, setCurrency] = useState(currencies[0] ?? 'USD');
@@ -158,9 +186,10 @@ function DecisionForm({ decision, balance, onSubmit }: DecisionFormProps): VNode
       )}
       <label class="field">
         {t('balance.reason')}
-        <input name="reason" required pattern=".*\S.*" maxLength={200} autocomplete="off" />
+        <input name="reason" required pattern=".*\S.*" maxLength={200} autocomplete="off" onKeyDown={ignoreEnter} />
         <span class="hint">{t(isShared ? 'balance.reason.shared' : 'balance.reason.private')}</span>
       </label>
+      {children}
       <button type="submit" class={decision === 'refund_unshipped' ? 'button big danger' : 'button big'}>
         {t(hasAmount(decision) ? 'wallet.continue' : `balance.action.${decision}`)}
       </button>

@@ -1,12 +1,11 @@
 /** A seller's own legal identity: where it stands, its form, and what an erasure keeps of it. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import {
+  ALL_FIELDS,
   askedFields,
   DETAIL_FIELDS,
   type IdentityRules,
   type IdentityValues,
-  type LegalIdentity,
   PRIVATE_FIELDS,
   SELLER_KINDS,
   toIdentity,
@@ -15,12 +14,14 @@ import {
 import { t, when } from '../../i18n';
 import { retentionPeriod } from '../../i18n/retention';
 import { getOwnIdentity, type IdentityState, submitIdentity } from '../../net/identity';
-import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
+import { useEditor } from '../../state/editor';
 import { usePolling } from '../../state/polling';
-import { ErrorLine, SkeletonRows } from '../kit/states';
+import { byKey } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
+import { SkeletonRows } from '../kit/states';
 import { toast } from '../kit/toast';
-import { IdentityInputs } from './fields';
+import { identityError, IdentityInputs, identityLabels } from './fields';
 
 const POLL_MS = 15_000;
 const TONES = { optional: '', complete: 'good', due: 'warn', suspended: 'bad' };
@@ -52,29 +53,36 @@ export function OwnIdentity({ rules }: { rules: IdentityRules }): VNode {
         {state.in_force && <p>{t('identity.own.earlier')}</p>}
         {state.note && <p class="site-message">{state.note}</p>}
       </div>
-      <IdentityForm saved={state.latest?.identity} rules={rules} onSaved={setData} />
+      <IdentityForm state={state} rules={rules} onSaved={setData} />
     </div>
   );
 }
 
 interface IdentityFormProps {
-  saved: LegalIdentity | undefined;
+  state: IdentityState;
   rules: IdentityRules;
   onSaved: (state: IdentityState) => void;
 }
 
-function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
-  const country = site.value.identity?.operator?.country ?? '';
-  const [kind, setKind] = useState(saved?.kind);
-  const [values, setValues] = useState<IdentityValues>(saved ? valuesOf(saved) : { country, tax_country: country });
-  const { isBusy, problem, run } = useSingleAction();
+function toDraft({ latest }: IdentityState) {
+  const country = site.peek().identity?.operator?.country ?? '';
+  const values: IdentityValues = latest ? valuesOf(latest.identity) : { country, tax_country: country };
+  return { kind: latest?.identity.kind, ...byKey(ALL_FIELDS, (field) => values[field] ?? '') };
+}
+
+function IdentityForm({ state, rules, onSaved }: IdentityFormProps): VNode {
+  const editor = useEditor({ record: state, toDraft, load: getOwnIdentity });
+  const { kind, ...values } = editor.draft;
   const submit = (event: Event): void => {
     event.preventDefault();
     if (!kind) return;
-    run(async () => {
-      onSaved(await submitIdentity(toIdentity(kind, values, rules)));
-      toast(t('ui.saved'));
-    });
+    editor.save(
+      ({ etag }) => submitIdentity(toIdentity(kind, values, rules), etag),
+      (saved) => {
+        onSaved(saved);
+        toast(t('ui.saved'));
+      },
+    );
   };
   const asked = kind ? askedFields(kind, rules) : [];
   const isPublic = kind === 'trader' && rules.disclose.when !== 'never';
@@ -88,7 +96,14 @@ function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
         <legend>{t('identity.kind')}</legend>
         {SELLER_KINDS.map((one) => (
           <label key={one} class="choice">
-            <input type="radio" name="kind" required value={one} checked={kind === one} onChange={() => setKind(one)} />
+            <input
+              type="radio"
+              name="kind"
+              required
+              value={one}
+              checked={kind === one}
+              onChange={() => editor.change({ kind: one })}
+            />
             <span class="site-choice">
               {t(`identity.kind.${one}`)}
               <span class="hint">{t(`identity.kind.${one}.hint`)}</span>
@@ -106,8 +121,7 @@ function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
                 fields={groups[group]}
                 required={rules[`${kind}_fields`]}
                 values={values}
-                problem={problem}
-                onChange={setValues}
+                onChange={editor.change}
               />
             </div>
           ),
@@ -115,9 +129,13 @@ function IdentityForm({ saved, rules, onSaved }: IdentityFormProps): VNode {
       <p class="hint">
         {t('identity.certify')} {rules.retention_days > 0 && retentionText(rules.retention_days)}
       </p>
-      {!asked.some((field) => field === problem?.field) && <ErrorLine problem={problem} />}
+      <EditorStatus
+        editor={editor}
+        labels={{ ...identityLabels(), kind: [t('identity.kind'), (one) => (one ? t(`identity.kind.${one}`) : '')] }}
+        error={identityError(editor.problem)}
+      />
       <p>
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('identity.submit')}
         </button>
       </p>

@@ -1,6 +1,6 @@
 /** Sellers' identities for operators: those that await verification, or one user's. */
 import type { VNode } from 'preact';
-import { valuesOf } from '../../core/identity';
+import { ALL_FIELDS, valuesOf } from '../../core/identity';
 import { t, when } from '../../i18n';
 import {
   decideIdentity,
@@ -9,11 +9,13 @@ import {
   type IdentityState,
   listIdentities,
 } from '../../net/identity';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { usePaged } from '../../state/paged';
 import { Person } from '../icons';
 import { EmptyState, PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 import { Decision } from '../staff/decision';
+import { useCurrentQueue } from '../staff/queues';
 import { IdentityFacts } from './details';
 
 const TONES = { pending: 'warn', verified: 'good', rejected: 'bad' };
@@ -21,6 +23,7 @@ const APPROVALS = { pending: undefined, verified: true, rejected: false };
 
 export function IdentityQueue(): VNode {
   const list = usePaged(listIdentities);
+  useCurrentQueue('identities', list, ({ user }) => user);
   const replace = (next: IdentityState): void =>
     list.update((items) =>
       items.map((one) => (one.user === next.user ? next : one)).filter((one) => one.latest?.review === 'pending'),
@@ -67,10 +70,25 @@ function SellerRecord(props: RecordProps): VNode {
   );
 }
 
+function factsOf({ latest }: IdentityState): Facts {
+  const values = latest ? valuesOf(latest.identity) : {};
+  return {
+    [t('staff.column.status')]: latest && t(`identity.review.${latest.review}`),
+    [t('identity.kind')]: latest && t(`identity.kind.${latest.identity.kind}`),
+    ...Object.fromEntries(ALL_FIELDS.map((field) => [t(`identity.field.${field}`), values[field]])),
+  };
+}
+
 function Revision({ state, index, onChange, revision: shown }: RecordProps & { revision: IdentityRevision }): VNode {
   const { revision, review, identity } = shown;
+  const refresh = async (): Promise<IdentityState> => {
+    const current = await getSellerIdentity(state.user);
+    onChange(current);
+    return current;
+  };
   const decide = async (verified: boolean, note: string): Promise<void> => {
-    onChange(await decideIdentity(state.user, { revision, verified, note }));
+    const request = decideIdentity(state.user, { revision, verified, note }, state.etag);
+    onChange(await request.catch(explainOutdated(state, refresh, factsOf)));
     toast(t('ui.saved'));
   };
   return (

@@ -1,29 +1,27 @@
 /** The operator's business details, and the rules for sellers' identities. Auditors can only read them. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import {
   ALL_FIELDS,
   canHave,
   DETAIL_FIELDS,
-  formatRevenue,
   type IdentityRules,
-  type IdentityTrigger,
-  type IdentityValues,
   isFixed,
-  parseRevenue,
   SELLER_KINDS,
   toDetails,
 } from '../../core/identity';
-import { t } from '../../i18n';
+import { nameOf, t } from '../../i18n';
 import { getIdentitySettings, saveIdentitySettings, type SiteIdentity } from '../../net/identity';
 import { isOperator } from '../../net/session';
-import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
+import { type Editor, useEditor } from '../../state/editor';
 import { usePaged } from '../../state/paged';
-import { submitted } from '../kit/forms';
-import { ErrorLine, PageEnd } from '../kit/states';
+import type { FieldLabels } from '../kit/conflict';
+import { byKey, checkboxProps, textProps } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
+import { PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
-import { IdentityInputs } from './fields';
+import { identityError, identityLabels, IdentityInputs } from './fields';
+import { describeTrigger, toTrigger, toTriggerDraft, TriggerInputs } from './trigger';
 
 const NEW_RULES: IdentityRules = {
   require: { when: 'always' },
@@ -36,24 +34,53 @@ const NEW_RULES: IdentityRules = {
 };
 const MAX_DAYS = { grace_days: 365, retention_days: 7_320 };
 
-export const readTrigger = (name: string, read: (name: string) => string): IdentityTrigger => ({
-  when: read(name) as IdentityTrigger['when'],
-  sales: read(`${name}.sales`) ? Number(read(`${name}.sales`)) : null,
-  revenue: parseRevenue(read(`${name}.revenue`)) ?? [],
-  needs_both: read(`${name}.both`) !== '',
-});
+const PERIODS = ['grace_days', 'retention_days'] as const;
+const TRIGGERS = ['require', 'disclose'] as const;
 
-function readRules(read: (name: string) => string): IdentityRules {
+function toDraft({ operator, sellers, footer_note = '', register_url = '' }: SiteIdentity) {
+  const rules = sellers ?? NEW_RULES;
   return {
-    require: readTrigger('require', read),
-    disclose: readTrigger('disclose', read),
-    grace_days: Number(read('grace_days')),
-    retention_days: Number(read('retention_days')),
-    needs_verification: read('needs_verification') !== '',
-    private_fields: ALL_FIELDS.filter((field) => read(`private.${field}`)),
-    trader_fields: ALL_FIELDS.filter((field) => read(`trader.${field}`)),
+    operator: Boolean(operator),
+    ...byKey(DETAIL_FIELDS, (field) => operator?.[field] ?? ''),
+    footer_note,
+    register_url,
+    sellers: Boolean(sellers),
+    ...byKey(TRIGGERS, (name) => toTriggerDraft(rules[name])),
+    ...byKey(PERIODS, (name) => String(rules[name])),
+    needs_verification: rules.needs_verification,
+    ...byKey(SELLER_KINDS, (kind): string[] => rules[`${kind}_fields`]),
   };
 }
+type Draft = ReturnType<typeof toDraft>;
+type SettingsEditor = Editor<SiteIdentity, Draft>;
+
+const toRules = (draft: Draft): IdentityRules => ({
+  ...byKey(TRIGGERS, (name) => toTrigger(draft[name])),
+  ...byKey(PERIODS, (name) => Number(draft[name])),
+  needs_verification: draft.needs_verification,
+  private_fields: ALL_FIELDS.filter((field) => draft.private.includes(field)),
+  trader_fields: ALL_FIELDS.filter((field) => draft.trader.includes(field)),
+});
+
+const toSettings = (draft: Draft): SiteIdentity => ({
+  operator: draft.operator ? toDetails(draft) : null,
+  footer_note: draft.operator ? draft.footer_note.trim() : '',
+  register_url: draft.operator ? draft.register_url.trim() : '',
+  sellers: draft.sellers ? toRules(draft) : null,
+});
+
+const describeFields = (fields: string[]): string => fields.map((field) => nameOf('identity.field', field)).join('\n');
+
+const fieldLabels = (): FieldLabels<Draft> => ({
+  ...identityLabels(),
+  ...byKey(['operator', 'footer_note', 'register_url', 'sellers', 'needs_verification', ...PERIODS], (name) =>
+    t(`identity.settings.${name}`),
+  ),
+  require: [t('identity.settings.require'), describeTrigger],
+  disclose: [t('identity.settings.disclose'), describeTrigger],
+  private: [t('identity.settings.private'), describeFields],
+  trader: [t('identity.settings.trader'), describeFields],
+});
 
 export function IdentitySettings(): VNode {
   const list = usePaged(async (_, signal) => ({ items: [await getIdentitySettings(signal)] }));
@@ -68,57 +95,40 @@ export function IdentitySettings(): VNode {
 }
 
 function SettingsForm({ settings }: { settings: SiteIdentity }): VNode {
-  const [hasOperator, setHasOperator] = useState(Boolean(settings.operator));
-  const [hasRules, setHasRules] = useState(Boolean(settings.sellers));
-  const [values, setValues] = useState<IdentityValues>(settings.operator ?? {});
-  const { isBusy, problem, run } = useSingleAction();
+  const editor = useEditor({ record: settings, toDraft, load: getIdentitySettings });
+  const { draft, problem } = editor;
   const submit = (event: Event): void => {
-    const read = submitted(event);
-    run(async () => {
-      const identity = await saveIdentitySettings({
-        operator: hasOperator ? toDetails(values) : null,
-        footer_note: read('footer_note'),
-        register_url: read('register_url'),
-        sellers: hasRules ? readRules(read) : null,
-      });
-      site.value = { ...site.value, identity };
-      toast(t('ui.saved'));
-    });
+    event.preventDefault();
+    editor.save(
+      (shown) => saveIdentitySettings({ ...shown, ...toSettings(draft) }),
+      (identity) => {
+        site.value = { ...site.value, identity };
+        toast(t('ui.saved'));
+      },
+    );
   };
-  const general = ALL_FIELDS.some((field) => field === problem?.field) ? undefined : problem;
   return (
     <form class="panel stack" aria-labelledby="identity-settings" data-testid="identity-settings" onSubmit={submit}>
       <h2 id="identity-settings">{t('identity.settings')}</h2>
-      <SectionSwitch name="operator" isOn={hasOperator} onChange={setHasOperator} />
-      {hasOperator && <IdentityInputs fields={DETAIL_FIELDS} values={values} problem={problem} onChange={setValues} />}
-      {hasOperator && (
+      <SectionSwitch editor={editor} name="operator" />
+      {draft.operator && <IdentityInputs fields={DETAIL_FIELDS} values={draft} onChange={editor.change} />}
+      {draft.operator && (
         <div class="site-fields identity-fields">
           <label class="field">
             {t('identity.settings.footer_note')}
-            <input name="footer_note" maxLength={200} defaultValue={settings.footer_note ?? ''} />
+            <input {...textProps(editor, 'footer_note')} maxLength={200} />
           </label>
           <label class="field">
             {t('identity.settings.register_url')}
-            <input
-              name="register_url"
-              type="url"
-              pattern="https:.*"
-              maxLength={200}
-              defaultValue={settings.register_url ?? ''}
-            />
+            <input {...textProps(editor, 'register_url')} type="url" pattern="https:.*" maxLength={200} />
           </label>
         </div>
       )}
-      <SectionSwitch name="sellers" isOn={hasRules} onChange={setHasRules} />
-      {hasRules && <RuleInputs rules={settings.sellers ?? NEW_RULES} />}
-      <ErrorLine problem={general} />
-      {general?.detail && (
-        <p class="hint" lang="en">
-          {general.detail}
-        </p>
-      )}
+      <SectionSwitch editor={editor} name="sellers" />
+      {draft.sellers && <RuleInputs editor={editor} />}
+      <EditorStatus editor={editor} labels={fieldLabels()} error={identityError(problem)} />
       <p>
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('settings.save')}
         </button>
       </p>
@@ -126,16 +136,10 @@ function SettingsForm({ settings }: { settings: SiteIdentity }): VNode {
   );
 }
 
-interface SectionSwitchProps {
-  name: 'operator' | 'sellers';
-  isOn: boolean;
-  onChange: (isOn: boolean) => void;
-}
-
-function SectionSwitch({ name, isOn, onChange }: SectionSwitchProps): VNode {
+function SectionSwitch({ editor, name }: { editor: SettingsEditor; name: 'operator' | 'sellers' }): VNode {
   return (
     <label class="choice">
-      <input type="checkbox" name={name} checked={isOn} onChange={() => onChange(!isOn)} />
+      <input {...checkboxProps(editor, name)} data-field="" />
       <span class="site-choice">
         {t(`identity.settings.${name}`)}
         <span class="hint">{t(`identity.settings.${name}.hint`)}</span>
@@ -144,25 +148,29 @@ function SectionSwitch({ name, isOn, onChange }: SectionSwitchProps): VNode {
   );
 }
 
-function RuleInputs({ rules }: { rules: IdentityRules }): VNode {
+function RuleInputs({ editor }: { editor: SettingsEditor }): VNode {
+  const { draft, change } = editor;
+  const toggle = (kind: (typeof SELLER_KINDS)[number], toggled: string): void =>
+    change({ [kind]: ALL_FIELDS.filter((field) => draft[kind].includes(field) !== (field === toggled)) });
   return (
     <>
       <div class="site-fields identity-fields">
-        <TriggerInputs name="require" trigger={rules.require} />
-        <TriggerInputs name="disclose" trigger={rules.disclose} />
-        {(['grace_days', 'retention_days'] as const).map((name) => (
+        {TRIGGERS.map((name) => (
+          <TriggerInputs key={name} name={name} trigger={draft[name]} onChange={(next) => change({ [name]: next })} />
+        ))}
+        {PERIODS.map((name) => (
           <label key={name} class="field">
             {t(`identity.settings.${name}`)}
-            <input name={name} type="number" required min={0} max={MAX_DAYS[name]} defaultValue={String(rules[name])} />
+            <input {...textProps(editor, name)} type="number" required min={0} max={MAX_DAYS[name]} />
           </label>
         ))}
       </div>
       <label class="check">
-        <input type="checkbox" name="needs_verification" defaultChecked={rules.needs_verification} />
+        <input {...checkboxProps(editor, 'needs_verification')} />
         {t('identity.settings.needs_verification')}
       </label>
       {SELLER_KINDS.map((kind) => (
-        <fieldset key={kind} class="field">
+        <fieldset key={kind} class="field" data-field={`${kind}_fields`}>
           <legend>{t(`identity.settings.${kind}`)}</legend>
           <div class="identity-checks">
             {ALL_FIELDS.filter((field) => canHave(kind, field) && !isFixed(field)).map((field) => (
@@ -170,7 +178,8 @@ function RuleInputs({ rules }: { rules: IdentityRules }): VNode {
                 <input
                   type="checkbox"
                   name={`${kind}.${field}`}
-                  defaultChecked={rules[`${kind}_fields`].includes(field)}
+                  checked={draft[kind].includes(field)}
+                  onChange={() => toggle(kind, field)}
                 />
                 {t(`identity.field.${field}`)}
               </label>
@@ -179,54 +188,5 @@ function RuleInputs({ rules }: { rules: IdentityRules }): VNode {
         </fieldset>
       ))}
     </>
-  );
-}
-
-function checkRevenue({ currentTarget: input }: { currentTarget: HTMLInputElement }): void {
-  input.setCustomValidity(parseRevenue(input.value) ? '' : t('identity.settings.badRevenue'));
-}
-
-export function TriggerInputs({
-  name,
-  trigger,
-}: {
-  name: 'require' | 'disclose' | 'report';
-  trigger: IdentityTrigger;
-}): VNode {
-  const [scope, setScope] = useState<string>(trigger.when);
-  return (
-    <div class="stack" role="group" aria-label={t(`identity.settings.${name}`)}>
-      <label class="field">
-        {t(`identity.settings.${name}`)}
-        <select name={name} value={scope} onChange={(event) => setScope(event.currentTarget.value)}>
-          {(['always', 'threshold', 'never'] as const).map((one) => (
-            <option key={one} value={one}>
-              {t(`identity.settings.${one}`)}
-            </option>
-          ))}
-        </select>
-      </label>
-      {scope === 'threshold' && (
-        <>
-          <label class="field">
-            {t('identity.settings.sales')}
-            <input name={`${name}.sales`} type="number" min={1} defaultValue={String(trigger.sales ?? '')} />
-          </label>
-          <label class="field">
-            {t('identity.settings.revenue')}
-            <input
-              name={`${name}.revenue`}
-              placeholder="USD 5000; EUR 2000"
-              defaultValue={formatRevenue(trigger.revenue ?? [])}
-              onInput={checkRevenue}
-            />
-          </label>
-          <label class="check">
-            <input type="checkbox" name={`${name}.both`} defaultChecked={trigger.needs_both ?? false} />
-            {t('identity.settings.both')}
-          </label>
-        </>
-      )}
-    </div>
   );
 }

@@ -5,6 +5,7 @@ import { isKey, t } from '../../i18n';
 import { type EmailSettings, getEmailSettings, removeEmail, sendEmailCode, verifyEmail } from '../../net/inbox';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
+import { confirmAction } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
 import { ChannelTable } from './channels';
@@ -54,6 +55,11 @@ function AddressPanel({ settings, onChange }: PanelProps): VNode {
     onChange(await (step === 'code' ? verifyEmail(value) : sendEmailCode(value)));
     setStep(step === 'code' ? undefined : 'code');
   };
+  const remove = (): void =>
+    confirmAction(
+      { title: t('email.removeAsk'), text: t('email.removeText', { address: address ?? '' }), yes: t('email.remove') },
+      () => run(async () => onChange(await removeEmail())),
+    );
   return (
     <section class="panel stack" data-testid="email-settings">
       <div>
@@ -92,11 +98,7 @@ function AddressPanel({ settings, onChange }: PanelProps): VNode {
           <button type="button" class="button soft small" data-testid="email-change" onClick={() => setStep('address')}>
             {t('email.change')}
           </button>
-          <GuardedButton
-            class="button ghost small"
-            data-testid="email-remove"
-            onClick={() => run(async () => onChange(await removeEmail()))}
-          >
+          <GuardedButton class="button ghost small" data-testid="email-remove" onClick={remove}>
             {t('email.remove')}
           </GuardedButton>
         </div>

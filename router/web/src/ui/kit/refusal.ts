@@ -28,7 +28,7 @@ function inUnits(limit: number, control: Control): string {
   return isNumber || control.matches('select') ? n : t('form.characters', { n });
 }
 
-function explain(problem: Problem & { minimum?: number | null }, control: Control): string {
+function explain(problem: Problem, control: Control): string {
   const { limit, minimum, code } = problem;
   const isBlank = control.value?.trim() === '';
   if (isBlank && code === 'invalid') return t('form.required');
@@ -56,6 +56,7 @@ export function showAtField(line: Element, problem: Problem, text?: string): (()
   message.setAttribute('role', 'alert');
   const field = control.closest('.field');
   if (field) field.append(message);
+  else if (control.value === undefined) control.append(message);
   else (control.closest('.row,label') ?? control).after(message);
   const marks = { 'aria-invalid': 'true', 'aria-describedby': message.id };
   const previous = Object.keys(marks).map((name) => [name, control.getAttribute(name)] as const);

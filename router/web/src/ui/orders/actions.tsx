@@ -22,6 +22,7 @@ import { toast } from '../kit/toast';
 import { CardPayment } from '../payments/charge';
 import type { PartialAction } from '../payments/refund';
 import { MoneyError } from '../payments/refusal';
+import { actOnShown } from './act';
 import { ProblemButton } from './aftersale/problem';
 import { stepWarning } from './wording';
 
@@ -37,7 +38,7 @@ interface Attempt<S = Step> {
 }
 /** Rejecting a payment is never confirmed, because the buyer can report it again. */
 type Question = Attempt<Exclude<Step, 'reject_payment'>>;
-type Send = (request: OrderActionRequest) => void;
+type Send = (request: OrderActionRequest, shown: OrderPage) => void;
 
 export function CopyButton({ text, label }: { text: string; label: string }): VNode {
   const copy = async () => toast(t((await copyText(text)) ? 'ui.copied' : 'ui.copyFailed'));
@@ -54,11 +55,15 @@ export function CopyButton({ text, label }: { text: string; label: string }): VN
   );
 }
 
-function sendAttempt({ step, seen, note }: Attempt, hat: Hat): Promise<OrderPage> {
+function sendAttempt(
+  { step, seen, note }: Attempt,
+  hat: Hat,
+  onOutdated: (order: OrderPage) => void,
+): Promise<OrderPage> {
   const { auction, offer, amount_due: amount } = seen;
-  return step === 'mark_paid'
-    ? markPaid(auction, { amount, offer })
-    : actOnOrder(seen, hat, stepRequest(step, stepAmount(step, seen), note));
+  if (step === 'mark_paid') return markPaid(auction, { amount, offer });
+  const request = stepRequest(step, stepAmount(step, seen), note);
+  return isPaymentStep(step) ? actOnOrder(seen, hat, request) : actOnShown(seen, request, { session: hat, onOutdated });
 }
 
 export function OrderActions({
@@ -89,7 +94,7 @@ export function OrderActions({
     run(async () => {
       ask(undefined);
       try {
-        onChange(await sendAttempt(attempt, hat));
+        onChange(await sendAttempt(attempt, hat, onChange));
       } catch (caught) {
         const { step, seen } = attempt;
         if (problemOf(caught).code !== 'stale' || !isPaymentStep(step)) throw caught;
@@ -99,7 +104,8 @@ export function OrderActions({
         ask({ ...attempt, step, seen: now, staleAmount: seen.amount_due });
       }
     });
-  const send: Send = (request) => run(async () => onChange(await actOnOrder(order, hat, request)));
+  const send: Send = (request, shown) =>
+    run(() => actOnShown(shown, request, { session: hat, onOutdated: onChange }).then(onChange));
   const amount = money(order.amount_due, order.currency);
   const button = (step: Step, style: string) =>
     steps.includes(step) && (
@@ -246,20 +252,26 @@ function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: st
 
 function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
   const [heldBack, holdBack] = useState<string[]>([]);
+  // The order when the seller began to type. A poll may change its address meanwhile.
+  const [shown, setShown] = useState<OrderPage | undefined>(undefined);
   const paid = order.state === 'paid' ? billedLots(order).filter(({ state }) => state === 'paid') : [];
   const submit = (event: Event) => {
     const value = submitted(event);
     const lots = paid.map(({ auction }) => auction).filter((id) => !heldBack.includes(id));
-    send({
-      action: 'ship',
-      carrier: value('carrier'),
-      ...(value('tracking') && { tracking_number: value('tracking') }),
-      // Naming them makes the request fail if the buyer has just cancelled one.
-      ...(paid.length > 1 && { lots }),
-    });
+    send(
+      {
+        action: 'ship',
+        carrier: value('carrier'),
+        ...(value('tracking') && { tracking_number: value('tracking') }),
+        // Naming them makes the request fail if the buyer has just cancelled one.
+        ...(paid.length > 1 && { lots }),
+      },
+      shown ?? order,
+    );
+    setShown(undefined);
   };
   return (
-    <form class="stack" onSubmit={submit}>
+    <form class="stack" onSubmit={submit} onInput={() => setShown(shown ?? order)}>
       {paid.length > 1 && (
         <fieldset class="parcel-lots">
           <legend>{t('order.inParcel')}</legend>
@@ -296,7 +308,13 @@ function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
         </label>
         <label class="field">
           {t('order.tracking')}
-          <input name="tracking" maxLength={60} autocomplete="off" defaultValue={order.tracking_number ?? ''} />
+          <input
+            name="tracking"
+            data-field="tracking_number"
+            maxLength={60}
+            autocomplete="off"
+            defaultValue={order.tracking_number ?? ''}
+          />
         </label>
       </div>
       <datalist id="carriers">

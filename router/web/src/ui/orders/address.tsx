@@ -1,21 +1,11 @@
 /** The shipping address form, and an address as text. */
-import { type ComponentChildren, Fragment, type VNode } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import {
-  type AddressField,
-  addressFields,
-  addressLines,
-  cleanAddress,
-  COUNTRIES,
-  missingFields,
-  refusedField,
-} from '../../core/address';
+import { Fragment, type VNode } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { type AddressField, addressFields, addressLines, COUNTRIES } from '../../core/address';
 import type { FoundAddress } from '../../core/addresssearch';
 import type { ShippingAddress } from '../../core/order';
 import type { Problem } from '../../core/types';
 import { type Key, locale, t } from '../../i18n';
-import { problemOf } from '../../net/api';
-import { useSingleAction } from '../../state/action';
 import { ErrorLine } from '../kit/states';
 import { AddressSearch } from '../shipping/addresssearch';
 import '../../styles/orders.css';
@@ -32,7 +22,7 @@ const INPUTS = {
   note: { autocomplete: 'off', maxLength: 200 },
 } as const;
 
-const countryName = (code: string, language: string = locale.value): string =>
+export const countryName = (code: string, language: string = locale.value): string =>
   new Intl.DisplayNames(language, { type: 'region' }).of(code) ?? code;
 
 export const addressText = (address: ShippingAddress): string =>
@@ -58,11 +48,13 @@ export function AddressView({ address, isLabel = false }: { address: ShippingAdd
 
 export function CountrySelect({
   id,
+  name,
   value,
   codes = COUNTRIES,
   onChange,
 }: {
   id: string;
+  name?: string;
   /** Empty if the user has yet to choose. */
   value: string;
   codes?: readonly string[] | undefined;
@@ -70,17 +62,18 @@ export function CountrySelect({
 }): VNode {
   const countries = useMemo(() => {
     const names = new Intl.DisplayNames(locale.value, { type: 'region' });
-    const all = codes.map((code) => ({ code, name: names.of(code) ?? code }));
-    all.sort((a, b) => a.name.localeCompare(b.name, locale.value));
-    return all.map(({ code, name }) => (
+    const all = codes.map((code) => ({ code, label: names.of(code) ?? code }));
+    all.sort((a, b) => a.label.localeCompare(b.label, locale.value));
+    return all.map(({ code, label }) => (
       <option key={code} value={code}>
-        {name}
+        {label}
       </option>
     ));
   }, [locale.value, codes]);
   return (
     <select
       id={id}
+      name={name}
       required={value === ''}
       autocomplete="shipping country"
       value={value}
@@ -167,52 +160,5 @@ export function AddressError({ problem }: { problem: Problem | undefined }): VNo
     <p class="field-error" role="alert" data-testid="address-refused">
       {t(text)}
     </p>
-  );
-}
-
-interface AddressEditorProps {
-  initial: ShippingAddress;
-  submitLabel: string;
-  onSave: (address: ShippingAddress) => Promise<void>;
-  children?: ComponentChildren;
-}
-
-/** A form that saves an address, and marks the field that the server refuses. */
-export function AddressEditor({ initial, submitLabel, onSave, children }: AddressEditorProps): VNode {
-  const [address, setAddress] = useState(initial);
-  const [invalid, setInvalid] = useState<AddressField[]>([]);
-  const { isBusy, problem, run } = useSingleAction();
-  const reject = (fields: AddressField[]) => {
-    setInvalid(fields);
-    document.getElementById(`address-${fields[0]}`)?.focus();
-  };
-  const save = async () => {
-    try {
-      await onSave(cleanAddress(address));
-    } catch (caught) {
-      const field = refusedField(address, problemOf(caught).field);
-      if (!field) throw caught;
-      reject([field]);
-    }
-  };
-  const submit = (event: Event) => {
-    event.preventDefault();
-    const missing = missingFields(address);
-    reject(missing);
-    if (missing.length === 0) run(save);
-  };
-  const edit = (next: ShippingAddress) => {
-    setInvalid(invalid.filter((field) => next[field] === address[field]));
-    setAddress(next);
-  };
-  return (
-    <form class="stack" onSubmit={submit} noValidate>
-      {children}
-      <AddressForm address={address} invalid={invalid} onChange={edit} />
-      <AddressError problem={problem} />
-      <button type="submit" class="button big" aria-disabled={isBusy}>
-        {submitLabel}
-      </button>
-    </form>
   );
 }

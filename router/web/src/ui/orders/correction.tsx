@@ -2,27 +2,29 @@
 import type { VNode } from 'preact';
 import type { OrderPage, ShippingAddress } from '../../core/order';
 import { t } from '../../i18n';
-import { actOnOrder } from '../../net/orders';
+import { actOnOrder, getOrderPage } from '../../net/orders';
 import type { Hat } from '../../net/session';
 import { Dialog } from '../kit/dialog';
-import { AddressEditor } from './address';
+import { AddressEditor } from './addresseditor';
 
 interface CorrectionProps {
   order: OrderPage;
   hat: Hat;
-  current: ShippingAddress;
   onChange: (order: OrderPage) => void;
   onClose: () => void;
 }
 
-export function AddressCorrection({ order, hat, current, onChange, onClose }: CorrectionProps): VNode {
-  const save = async (address: ShippingAddress) => {
-    onChange(await actOnOrder(order, hat, { action: 'correct_address', address }));
+export function AddressCorrection({ order, hat, onChange, onClose }: CorrectionProps): VNode {
+  const load = () => getOrderPage(order.auction, hat, { offer: order.offer });
+  const write = (address: ShippingAddress, shown: OrderPage) =>
+    actOnOrder(shown, hat, { action: 'correct_address', address }, { etag: shown.etag });
+  const finish = (saved: OrderPage): void => {
+    onChange(saved);
     onClose();
   };
   return (
     <Dialog title={t('address.correct')} testId="correct-address" onClose={onClose}>
-      <AddressEditor initial={current} submitLabel={t('ui.save')} onSave={save}>
+      <AddressEditor record={order} load={load} write={write} submitLabel={t('ui.save')} onSaved={finish}>
         <p class="muted">{t('address.correctText')}</p>
       </AddressEditor>
     </Dialog>

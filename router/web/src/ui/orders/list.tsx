@@ -3,7 +3,7 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type ParcelRow, parcelRows } from '../../core/bill';
 import { mergeNewest, type OrderDetails, orderHref, orderKey, type OrderState, STATUS_GROUPS } from '../../core/order';
-import { openReturn, wasReturned } from '../../core/returns';
+import { openReturn, endReason } from '../../core/returns';
 import { href } from '../../core/routes';
 import { type Key, money, t, when } from '../../i18n';
 import { listOrders } from '../../net/orders';
@@ -105,11 +105,12 @@ function OrderRow({ lead: order, orders, side }: ParcelRow<OrderDetails> & { sid
       ? href({ page: 'checkout', id: order.auction })
       : orderHref(order, side === 'sales');
   const dueMs = order.state === 'payment_reported' || order.payment_hold ? undefined : order.due_ms;
+  const ending = endReason(order);
   const notes = [
     parcel && parcel.paid > 0 && parcel.due > 0 && `${t('bill.due')} ${money(parcel.due, currency)}`,
     parcel?.refunded && `${t('bill.refunded')} ${money(parcel.refunded, currency)}`,
     order.offer > 1 && !isOffer && t('order.secondChance'),
-    order.cancel_reason && t(`order.reason.${wasReturned(order) ? 'returned' : order.cancel_reason}`),
+    ending && t(`order.reason.${ending}`),
     order.payment_hold && t('paymentHold.title'),
     order.ship_by_ms != null && t('order.shipBy', { when: when(order.ship_by_ms) }),
     dueMs != null && t(isOffer && side === 'purchases' ? 'order.offerEnds' : 'order.due', { when: when(dueMs) }),

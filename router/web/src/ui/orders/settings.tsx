@@ -6,16 +6,20 @@ import type { SellerSettings } from '../../core/order';
 import { unratedCurrencies } from '../../core/payments';
 import { parseZones, toZoneDraft } from '../../core/zones';
 import { money, t, withStrings } from '../../i18n';
-import { saveSellerSettings } from '../../net/orders';
-import { useSingleAction } from '../../state/action';
+import { getSellerSettings, saveSellerSettings } from '../../net/orders';
 import { useCurrencies } from '../../state/catalog';
 import { defaultCurrency } from '../../state/currency';
+import { useEditor } from '../../state/editor';
 import { usePaymentSetup } from '../../state/payments';
 import { Plus, Trash } from '../icons';
+import type { FieldLabels } from '../kit/conflict';
+import { textProps } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
 import { lazy } from '../kit/lazy';
 import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
 import { toast } from '../kit/toast';
+import { describeZones } from '../shipping/names';
 import '../../styles/orders.css';
 
 const SellerZones = lazy(async () => (await withStrings(import('../shipping/zones'), 'zones')).SellerZones);
@@ -46,6 +50,25 @@ function toDrafts(settings: SellerSettings, inUse: readonly string[]): RateDraft
   return [...saved, ...missing.map((currency) => ({ currency, fee: '', additional_fee: '' }))];
 }
 
+const toDraft = (settings: SellerSettings, inUse: readonly string[]) => ({
+  rates: toDrafts(settings, inUse),
+  zones: (settings.shipping_zones ?? []).map(toZoneDraft),
+  payment_instructions: settings.payment_instructions,
+  return_address: settings.return_address ?? '',
+});
+
+const describeRates = (rates: RateDraft[]): string =>
+  rates
+    .flatMap((rate) => FEES.map((name) => `${t(`settings.${name}`)}: ${rate[name] || 0} ${rate.currency}`))
+    .join('\n');
+
+const fieldLabels = (): FieldLabels<ReturnType<typeof toDraft>> => ({
+  rates: [t('settings.shipping'), describeRates],
+  zones: [t('zones.title'), describeZones],
+  payment_instructions: t('order.instructions'),
+  return_address: t('settings.returnAddress'),
+});
+
 /** What buyers pay instead of the rates that exceed the site's cap. */
 const capNotices = ({ capped_shipping: capped }: SellerSettings): string[] =>
   (capped ?? []).map(({ currency, fee, additional_fee }) =>
@@ -64,12 +87,11 @@ export function SellerSettingsForm({
 }): VNode {
   const takesCards = usePaymentSetup()?.takes_cards;
   const unrated = unratedCurrencies(settings, currencies);
-  const [rates, setRates] = useState(() => toDrafts(settings, currencies));
-  const [zones, setZones] = useState(() => (settings.shipping_zones ?? []).map(toZoneDraft));
-  const [instructions, setInstructions] = useState(settings.payment_instructions);
-  const [returnAddress, setReturnAddress] = useState(settings.return_address ?? '');
+  const [inUse] = useState(currencies);
+  const editor = useEditor({ record: settings, toDraft: (record) => toDraft(record, inUse), load: getSellerSettings });
+  const { rates, zones, payment_instructions: instructions, return_address: returnAddress } = editor.draft;
+  const setRates = (next: RateDraft[]): void => editor.change({ rates: next });
   const [wasSubmitted, setSubmitted] = useState(false);
-  const { isBusy, problem, run } = useSingleAction();
   const unused = useCurrencies().filter((code) => !rates.some((rate) => rate.currency === code));
   const isValid = rates.every((rate) => FEES.every((name) => parseFee(rate[name], rate.currency) !== undefined));
   const submit = (event: Event) => {
@@ -82,17 +104,20 @@ export function SellerSettingsForm({
       fee: parseFee(fee, currency) ?? 0,
       additional_fee: parseFee(additional_fee, currency) ?? 0,
     }));
-    run(async () => {
-      const saved = await saveSellerSettings({
-        shipping,
-        payment_instructions: instructions.trim(),
-        return_address: returnAddress.trim(),
-        ...(settings.site_shipping && { shipping_zones }),
-      });
-      onSaved(saved);
-      // The form may be in a dialog, which closes now.
-      toast(capNotices(saved)[0] ?? t('ui.saved'));
-    });
+    const request = {
+      shipping,
+      payment_instructions: instructions.trim(),
+      return_address: returnAddress.trim(),
+      ...(settings.site_shipping && { shipping_zones }),
+    };
+    editor.save(
+      ({ etag }) => saveSellerSettings({ ...request, ...(etag && { etag }) }),
+      (saved) => {
+        onSaved(saved);
+        // The form may be in a dialog, which closes now.
+        toast(capNotices(saved)[0] ?? t('ui.saved'));
+      },
+    );
   };
   return (
     <form class="stack seller-settings" onSubmit={submit} noValidate>
@@ -115,6 +140,7 @@ export function SellerSettingsForm({
           <RateRow
             key={index}
             rate={rate}
+            path={`shipping[${index}]`}
             currencies={[rate.currency, ...unused]}
             showErrors={wasSubmitted}
             onChange={(next) => setRates(rates.flatMap((old) => (old === rate ? (next ?? []) : old)))}
@@ -135,13 +161,7 @@ export function SellerSettingsForm({
         )}
         <label class="field">
           {t('settings.returnAddress')}
-          <textarea
-            id="return-address"
-            rows={2}
-            maxLength={300}
-            value={returnAddress}
-            onInput={(e) => setReturnAddress(e.currentTarget.value)}
-          />
+          <textarea id="return-address" rows={2} maxLength={300} {...textProps(editor, 'return_address')} />
         </label>
       </section>
       {settings.site_shipping && (
@@ -150,7 +170,7 @@ export function SellerSettingsForm({
           zones={zones}
           currency={rates[0]?.currency}
           showErrors={wasSubmitted}
-          onChange={setZones}
+          onChange={(next) => editor.change({ zones: next })}
         />
       )}
       <section class="panel stack" hidden={takesCards}>
@@ -164,13 +184,12 @@ export function SellerSettingsForm({
           rows={4}
           maxLength={1000}
           placeholder={t('settings.instructionsExample')}
-          value={instructions}
-          onInput={(e) => setInstructions(e.currentTarget.value)}
+          {...textProps(editor, 'payment_instructions')}
         />
       </section>
-      <ErrorLine problem={problem} />
+      <EditorStatus editor={editor} labels={fieldLabels()} />
       <div class="order-buttons">
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('settings.save')}
         </button>
       </div>
@@ -181,21 +200,25 @@ export function SellerSettingsForm({
 /** `onChange(undefined)` removes the rate. */
 function RateRow({
   rate,
+  path,
   currencies,
   showErrors,
   onChange,
 }: {
   rate: RateDraft;
+  /** The rate's place in the request. */
+  path: string;
   currencies: string[];
   showErrors: boolean;
   onChange: (rate: RateDraft | undefined) => void;
 }): VNode {
   return (
-    <div class="rate-row">
+    <div class="rate-row" data-currency={rate.currency}>
       <label class="field">
         {t('search.currency')}
         <select
           name="currency"
+          data-field={`${path}.currency`}
           value={rate.currency}
           onChange={(e) => onChange({ ...rate, currency: e.currentTarget.value })}
         >
@@ -207,6 +230,7 @@ function RateRow({
           {t(`settings.${name}`)}
           <input
             name={name}
+            data-field={`${path}.${name}`}
             inputMode="decimal"
             autocomplete="off"
             placeholder="0"

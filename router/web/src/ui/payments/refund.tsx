@@ -5,19 +5,19 @@ import { freshId } from '../../core/names';
 import type { OrderPage } from '../../core/order';
 import { partialRefund, refundable } from '../../core/payments';
 import { money, t } from '../../i18n';
-import { actOnOrder, refundPart } from '../../net/orders';
 import type { Hat } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { AmountInput } from '../amount';
 import { Confirm, Dialog } from '../kit/dialog';
 import { toast } from '../kit/toast';
+import { actOnShown } from '../orders/act';
 import { MoneyError } from './refusal';
 
 export type PartialAction = 'refund_part' | 'offer_refund';
 
 export function PartialRefund({
   action,
-  order,
+  order: opened,
   hat,
   onChange,
   onClose,
@@ -28,6 +28,8 @@ export function PartialRefund({
   onChange: (order: OrderPage) => void;
   onClose: () => void;
 }): VNode {
+  // Polling goes on behind the dialog.
+  const [order, setOrder] = useState(opened);
   const [text, setText] = useState('');
   const [error, setError] = useState<'invalid' | 'too_large' | undefined>(undefined);
   // Confirming again after a timeout repeats the key, so it cannot refund twice.
@@ -39,10 +41,13 @@ export function PartialRefund({
     const texts = isOffer ? 'refundOffer' : 'refund';
     const send = () =>
       run(async () => {
-        const request = isOffer
-          ? actOnOrder(order, hat, { action, amount: refund.amount })
-          : refundPart(order, hat, refund.amount, refund.key);
-        onChange(await request);
+        const onOutdated = (current: OrderPage): void => {
+          setOrder(current);
+          onChange(current);
+        };
+        onChange(
+          await actOnShown(order, { action, amount: refund.amount }, { session: hat, onOutdated, key: refund.key }),
+        );
         toast(t(`${texts}.done`, { amount }));
         onClose();
       });

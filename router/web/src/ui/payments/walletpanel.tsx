@@ -1,44 +1,48 @@
 /** The account page's saved address and card. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { addressLines, blankAddress } from '../../core/address';
-import type { ShippingAddress } from '../../core/order';
+import { addressLines } from '../../core/address';
 import { cardLabel, type Wallet, type WalletItem, withParameter } from '../../core/payments';
 import { CARD_RETURN } from '../../core/routes';
 import { t } from '../../i18n';
-import { getWallet, removeAddress, removeCard, saveAddress, startCardSetup } from '../../net/payments';
+import { getWallet, removeAddress, removeCard, startCardSetup } from '../../net/payments';
 import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
 import { CreditCard, Trash, Truck } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
-import { AddressEditor } from '../orders/address';
+import { WalletAddressEditor } from '../orders/addresseditor';
 import { SimulatedNotice } from './parts';
 
 const POLL_MS = 60_000;
-const REMOVE = { address: removeAddress, card: removeCard };
+
+const addressOf = ({ address }: Wallet): string | undefined =>
+  address ? [address.name, ...addressLines(address)].join(', ') : undefined;
+const factsOf = (wallet: Wallet): Facts => ({ [t('wallet.address')]: addressOf(wallet) });
 
 export function WalletPanel(): VNode | null {
   const canSaveCard = usePaymentSetup()?.saves_cards;
   const { data: wallet, setData: setWallet } = usePolling(POLL_MS, getWallet, []);
   const [isEditing, setEditing] = useState(false);
-  const [removing, setRemoving] = useState<WalletItem | undefined>(undefined);
+  const [removing, setRemoving] = useState<{ item: WalletItem; shown: Wallet } | undefined>(undefined);
   const { isBusy, problem, run } = useSingleAction();
   if (!wallet) return null;
-  const { address, card } = wallet;
-  const apply = async (request: Promise<Wallet>) => {
-    const changed = await request;
+  const { card } = wallet;
+  const apply = async (changed: Wallet): Promise<Wallet> => {
     await renew(true);
     setWallet(changed);
+    setEditing(false);
+    return changed;
   };
-  const save = (next: ShippingAddress) => apply(saveAddress(next)).then(() => setEditing(false));
   const addCard = () =>
     run(async () => location.assign(await startCardSetup(withParameter('/me', CARD_RETURN, 'page'))));
-  const remove = (item: WalletItem) => {
+  const remove = (item: WalletItem, shown: Wallet) => {
     setRemoving(undefined);
-    run(() => apply(REMOVE[item]()));
+    const outdated = explainOutdated(shown, () => getWallet().then(apply), factsOf);
+    run(() => (item === 'card' ? removeCard() : removeAddress(shown.etag)).then(apply, outdated));
   };
   const row = (item: WalletItem, icon: VNode, value: string | undefined, onEdit: () => void) => (
     <div class="setting" data-testid={`wallet-${item}`} data-saved={value !== undefined}>
@@ -63,7 +67,7 @@ export function WalletPanel(): VNode | null {
           class="icon-button"
           data-action="remove"
           aria-label={`${t('wallet.remove')}: ${t(`wallet.${item}`)}`}
-          onClick={() => setRemoving(item)}
+          onClick={() => setRemoving({ item, shown: wallet })}
         >
           <Trash />
         </button>
@@ -77,29 +81,27 @@ export function WalletPanel(): VNode | null {
         <p class="muted small">{t(canSaveCard ? 'wallet.consent' : 'wallet.addressText')}</p>
       </div>
       <div class="wallet-rows">
-        {row('address', <Truck />, address ? [address.name, ...addressLines(address)].join(', ') : undefined, () =>
-          setEditing(true),
-        )}
+        {row('address', <Truck />, addressOf(wallet), () => setEditing(true))}
         {(canSaveCard || card) && row('card', <CreditCard />, card ? cardLabel(card) : undefined, addCard)}
       </div>
       {canSaveCard && <SimulatedNotice />}
       <ErrorLine problem={problem} />
       {isEditing && (
         <Dialog title={t('wallet.address')} onClose={() => setEditing(false)}>
-          <AddressEditor
-            initial={address ?? blankAddress(navigator.language)}
+          <WalletAddressEditor
+            record={wallet}
             submitLabel={t('wallet.saveAddress')}
-            onSave={save}
+            onSaved={(saved) => run(() => apply(saved))}
           />
         </Dialog>
       )}
       {removing && (
         <Confirm
           danger
-          title={t(`wallet.ask.${removing}`)}
+          title={t(`wallet.ask.${removing.item}`)}
           text={t('wallet.removeText')}
           yes={t('wallet.remove')}
-          onYes={() => remove(removing)}
+          onYes={() => remove(removing.item, removing.shown)}
           onNo={() => setRemoving(undefined)}
         />
       )}

@@ -1,14 +1,13 @@
 /** The sheet in which a buyer saves an address and a card without leaving the show. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { addressLines, blankAddress } from '../../core/address';
-import type { ShippingAddress } from '../../core/order';
+import { addressLines } from '../../core/address';
 import { missingItem, type Wallet, type WalletItem, withParameter } from '../../core/payments';
 import { CARD_RETURN } from '../../core/routes';
 import { pathWithLot } from '../../core/sheets';
 import { t } from '../../i18n';
 import { openHostedPage } from '../../net/hostedpage';
-import { getWallet, saveAddress, startCardSetup } from '../../net/payments';
+import { getWallet, startCardSetup } from '../../net/payments';
 import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
@@ -18,7 +17,7 @@ import { CreditCard, Shield, Truck } from '../icons';
 import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
-import { AddressEditor } from '../orders/address';
+import { WalletAddressEditor } from '../orders/addresseditor';
 import { SimulatedNotice, Waiting } from './parts';
 
 const POLL_MS = 4_000;
@@ -44,8 +43,8 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
       return onDone();
     });
   }, [isComplete]);
-  const save = async (address: ShippingAddress) => {
-    setWallet(await saveAddress(address));
+  const showSaved = (saved: Wallet): void => {
+    setWallet(saved);
     setEditing(false);
   };
   const step = missing && isEditing ? 'address' : missing;
@@ -57,14 +56,14 @@ export function WalletSheet({ needs, onDone, onClose }: WalletSheetProps): VNode
           {t(`wallet.step.${step}`)}
         </h3>
       )}
-      {step === 'address' && (
-        <AddressEditor
-          initial={wallet?.address ?? blankAddress(navigator.language)}
+      {step === 'address' && wallet && (
+        <WalletAddressEditor
+          record={wallet}
           submitLabel={t(needs === 'card' ? 'wallet.continue' : 'wallet.saveAddress')}
-          onSave={save}
+          onSaved={showSaved}
         >
           <p class="muted">{t('wallet.addressText')}</p>
-        </AddressEditor>
+        </WalletAddressEditor>
       )}
       {step === 'card' && wallet && <CardStep wallet={wallet} onEditAddress={() => setEditing(true)} />}
     </Dialog>

@@ -25,6 +25,7 @@ export function PresetPanel({ checklist, onApplied }: PanelProps): VNode {
       class="panel stack"
       aria-labelledby="setup-preset"
       data-testid="presets"
+      data-transient
       onSubmit={(event) => event.preventDefault()}
     >
       <h2 id="setup-preset">{t('setup.preset')}</h2>

@@ -1,4 +1,5 @@
 /** The names of countries and shipping areas. */
+import type { ZoneDraft } from '../../core/zones';
 import { locale, t } from '../../i18n';
 
 /** Names prefixes such as `JP`, `KR63` and the empty one, with each country once. */
@@ -13,3 +14,12 @@ export function areaNames(areas: readonly string[]): string {
   };
   return [...new Set(areas.map((area) => area.slice(0, 2)))].map(nameOf).join(', ');
 }
+
+/** One line for each zone. */
+export const describeZones = (zones: readonly ZoneDraft[]): string =>
+  zones
+    .map(({ countries, prefixes, currency, fee, additional_fee: additional, excluded }) => {
+      const fees = excluded ? t('zones.none') : t('zones.fees', { fee: fee || 0, additional: additional || 0 });
+      return [areaNames(countries.length > 0 ? countries : ['']), prefixes, currency, fees].filter(Boolean).join(' · ');
+    })
+    .join('\n');

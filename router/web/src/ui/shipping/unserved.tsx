@@ -1,25 +1,24 @@
 /** Takes the place of the bid controls while a lot does not ship to the user's address. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { blankAddress } from '../../core/address';
-import type { ShippingAddress } from '../../core/order';
+import type { Wallet } from '../../core/payments';
 import { t } from '../../i18n';
-import { getWallet, saveAddress } from '../../net/payments';
+import { getWallet } from '../../net/payments';
 import { renew } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { Dialog } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
-import { AddressEditor } from '../orders/address';
+import { WalletAddressEditor } from '../orders/addresseditor';
 
 export function Unserved(): VNode {
-  const [editing, setEditing] = useState<ShippingAddress | undefined>(undefined);
+  const [editing, setEditing] = useState<Wallet | undefined>(undefined);
   const { isBusy, problem, run } = useSingleAction();
-  const open = () => run(async () => setEditing((await getWallet()).address ?? blankAddress(navigator.language)));
-  const save = async (address: ShippingAddress) => {
-    await saveAddress(address);
-    await renew(true);
-    setEditing(undefined);
-  };
+  const open = () => run(async () => setEditing(await getWallet()));
+  const finish = () =>
+    run(async () => {
+      await renew(true);
+      setEditing(undefined);
+    });
   return (
     <>
       <button type="button" class="button big soft" data-testid="unserved" aria-disabled={isBusy} onClick={open}>
@@ -28,7 +27,7 @@ export function Unserved(): VNode {
       <ErrorLine problem={problem} />
       {editing && (
         <Dialog title={t('wallet.address')} testId="change-destination" onClose={() => setEditing(undefined)}>
-          <AddressEditor initial={editing} submitLabel={t('wallet.saveAddress')} onSave={save} />
+          <WalletAddressEditor record={editing} submitLabel={t('wallet.saveAddress')} onSaved={finish} />
         </Dialog>
       )}
     </>

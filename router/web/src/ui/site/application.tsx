@@ -2,11 +2,13 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { t, when } from '../../i18n';
-import { applyToSell, getApproval, type SellerApplication, type SellerApproval } from '../../net/site';
-import { useSingleAction } from '../../state/action';
+import { applyToSell, getApproval, type SellerApproval } from '../../net/site';
 import { site } from '../../state/branding';
+import { useEditor } from '../../state/editor';
 import { usePolling } from '../../state/polling';
-import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
+import { textProps } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import '../../styles/site.css';
 
 const POLL_MS = 10_000;
@@ -40,23 +42,27 @@ export function SellerGate({ children }: { children: ComponentChildren }): VNode
           {application.note && <p class="site-message">{application.note}</p>}
         </div>
       )}
-      <ApplicationForm application={application} onSent={setApproval} />
+      <ApplicationForm approval={approval} onSent={setApproval} />
     </div>
   );
 }
 
 interface ApplicationFormProps {
-  application: SellerApplication | undefined;
+  approval: SellerApproval;
   onSent: (approval: SellerApproval) => void;
 }
 
-function ApplicationForm({ application, onSent }: ApplicationFormProps): VNode {
-  const [message, setMessage] = useState(application?.message ?? '');
-  const { isBusy, problem, run } = useSingleAction();
-  const isPending = application?.status === 'pending';
+const toDraft = ({ application }: SellerApproval) => ({ message: application?.message ?? '' });
+
+function ApplicationForm({ approval, onSent }: ApplicationFormProps): VNode {
+  const editor = useEditor({ record: approval, toDraft, load: getApproval });
+  const isPending = approval.application?.status === 'pending';
   const submit = (event: Event): void => {
     event.preventDefault();
-    run(() => applyToSell(message).then(onSent));
+    editor.save(
+      ({ application }) => applyToSell(editor.draft.message, application ? application.etag : 'none'),
+      onSent,
+    );
   };
   return (
     <form class="panel stack" onSubmit={submit}>
@@ -68,15 +74,14 @@ function ApplicationForm({ application, onSent }: ApplicationFormProps): VNode {
           required
           maxLength={1_000}
           aria-describedby="apply-hint"
-          value={message}
-          onInput={(event) => setMessage(event.currentTarget.value)}
+          {...textProps(editor, 'message')}
         />
         <p class="hint" id="apply-hint">
           {t('apply.hint')}
         </p>
       </div>
-      <ErrorLine problem={problem} />
-      <button type="submit" class={isPending ? 'button soft' : 'button'} aria-disabled={isBusy}>
+      <EditorStatus editor={editor} labels={{ message: t('apply.message') }} />
+      <button type="submit" class={isPending ? 'button soft' : 'button'} aria-disabled={editor.isBusy}>
         {t(isPending ? 'apply.update' : 'apply.send')}
       </button>
     </form>

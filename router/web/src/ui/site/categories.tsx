@@ -24,7 +24,7 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
     onChange(others);
   };
   return (
-    <fieldset class="stack" aria-describedby="site-categories-hint">
+    <fieldset class="stack" aria-describedby="site-categories-hint" data-field="categories">
       <legend>{t('siteadmin.categories')}</legend>
       <p class="hint" id="site-categories-hint">
         {t('siteadmin.categories.hint')}
@@ -33,6 +33,7 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
         {rows.map((row, index) => (
           <li key={row.key} class="site-category">
             <input
+              data-field={`categories[${index}] categories[${index}].name`}
               required
               maxLength={40}
               aria-label={t('siteadmin.category.name', { n: index + 1 })}
@@ -40,6 +41,7 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
               onInput={(event) => rename(row, 'name', event.currentTarget.value)}
             />
             <input
+              data-field={`categories[${index}].name_ko`}
               lang="ko"
               maxLength={40}
               aria-label={t('siteadmin.category.nameKo', { n: index + 1 })}

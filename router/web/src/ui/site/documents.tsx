@@ -1,13 +1,21 @@
 /** The editor of one hosted document: the terms of service or the privacy policy. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import { t, when } from '../../i18n';
 import { ignoreNotFound } from '../../net/api';
-import { type DocumentName, getDocument, publishDocument, type SiteDocument, withdrawDocument } from '../../net/site';
-import { useSingleAction } from '../../state/action';
+import {
+  type DocumentName,
+  getCurrentDocument,
+  getDocument,
+  publishDocument,
+  type SiteDocument,
+  withdrawDocument,
+} from '../../net/site';
 import { site } from '../../state/branding';
+import { useEditor } from '../../state/editor';
 import { usePaged } from '../../state/paged';
-import { Confirm } from '../kit/dialog';
+import { checkboxProps, textProps } from '../kit/controls';
+import { confirmAction } from '../kit/dialog';
+import { EditorStatus } from '../kit/editorstatus';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
@@ -18,12 +26,17 @@ const MAX_CHARS = 60_000;
 const versionOf = (name: DocumentName): number | undefined =>
   site.value.documents.find(({ document }) => document === name)?.version;
 
+type Published = Pick<SiteDocument, 'en' | 'ko'> & Partial<SiteDocument>;
+const UNPUBLISHED: Published = { en: '', ko: '', etag: 'none' };
+
+const toDraft = ({ en, ko }: Published) => ({ en, ko, minor: false });
+
 export function DocumentPanel({ name }: { name: DocumentName }): VNode {
   const version = versionOf(name);
-  const list = usePaged(async (_, signal) => {
-    const found = await getDocument(name, version, signal).catch(ignoreNotFound);
-    return { items: found ? [found] : [] };
-  });
+  const list = usePaged(async (_, signal) => ({
+    items: [(await getDocument(name, version, signal).catch(ignoreNotFound)) ?? UNPUBLISHED],
+  }));
+  const loaded = list.items?.[0];
   return (
     <section class="panel stack" aria-labelledby={`site-${name}`} data-testid={`document-${name}`}>
       <div class="panel-head">
@@ -36,38 +49,60 @@ export function DocumentPanel({ name }: { name: DocumentName }): VNode {
           </a>
         )}
       </div>
-      {list.items && <DocumentForm name={name} loaded={list.items[0]} />}
+      {loaded && <DocumentForm name={name} loaded={loaded} />}
       <PageEnd list={list} />
     </section>
   );
 }
 
-function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocument | undefined }): VNode {
-  const [text, setText] = useState({ en: loaded?.en ?? '', ko: loaded?.ko ?? '' });
-  const [isMinor, setMinor] = useState(false);
-  const [isWithdrawing, setWithdrawing] = useState(false);
-  const { isBusy, problem, run } = useSingleAction();
-  const version = versionOf(name);
+function DocumentForm({ name, loaded }: { name: DocumentName; loaded: Published }): VNode {
+  const load = async (): Promise<Published> => {
+    const current = await getCurrentDocument(name).catch(ignoreNotFound);
+    const others = site.value.documents.filter(({ document }) => document !== name);
+    site.value = {
+      ...site.value,
+      documents: current ? [...others, { document: name, version: current.version }] : others,
+    };
+    return current ?? UNPUBLISHED;
+  };
+  const editor = useEditor({ record: loaded, toDraft, load });
+  const { draft } = editor;
+  const { version, published_ms: publishedMs } = editor.shown;
   // `maxLength` would cut a pasted text short without a word.
-  const isTooLong = (language: 'en' | 'ko'): boolean => [...text[language]].length > MAX_CHARS;
-  const publish = (event: Event): void => {
+  const isTooLong = (language: 'en' | 'ko'): boolean => [...draft[language]].length > MAX_CHARS;
+  const publish = (): void =>
+    editor.save(
+      async ({ etag }) => {
+        applySite(await publishDocument(name, draft, etag));
+        return getDocument(name, versionOf(name));
+      },
+      () => toast(t('siteadmin.document.published')),
+    );
+  const submit = (event: Event): void => {
     event.preventDefault();
     if (isTooLong('en') || isTooLong('ko')) return;
-    run(async () => {
-      applySite(await publishDocument(name, { ...text, minor: isMinor }));
-      setMinor(false);
-      toast(t('siteadmin.document.published'));
-    });
+    if (version === undefined || draft.minor) return publish();
+    const [title, text] = [t('siteadmin.document.replaceTitle'), t('siteadmin.document.replaceText')];
+    confirmAction({ title, text, yes: t('siteadmin.document.publish'), danger: false }, publish);
+  };
+  const unpublish = async ({ en, ko, etag }: Published): Promise<Published> => {
+    applySite(await withdrawDocument(name, etag));
+    return { ...UNPUBLISHED, en, ko };
   };
   const withdraw = (): void => {
-    setWithdrawing(false);
-    run(() => withdrawDocument(name).then(applySite));
+    const [title, text] = [t('siteadmin.document.withdrawTitle'), t('siteadmin.document.withdrawText')];
+    confirmAction({ title, text, yes: t('siteadmin.document.withdraw') }, () =>
+      editor.save(unpublish, () => editor.change({ ...draft, minor: false })),
+    );
+  };
+  const labels = {
+    en: t('siteadmin.document.en'),
+    ko: t('siteadmin.document.ko'),
+    minor: t('siteadmin.document.minor'),
   };
   return (
-    <form class="stack" onSubmit={publish}>
-      {loaded && loaded.version === version && (
-        <p class="hint">{t('siteadmin.document.since', { when: when(loaded.published_ms) })}</p>
-      )}
+    <form class="stack" onSubmit={submit}>
+      {publishedMs !== undefined && <p class="hint">{t('siteadmin.document.since', { when: when(publishedMs) })}</p>}
       {(['en', 'ko'] as const).map((language) => (
         <div key={language} class="field">
           <label for={`${name}-${language}`}>{t(`siteadmin.document.${language}`)}</label>
@@ -76,10 +111,9 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
             lang={language}
             rows={6}
             aria-describedby={`${name}-hint`}
-            required={language === 'en' && text.ko.trim() === ''}
+            required={language === 'en' && draft.ko.trim() === ''}
             aria-invalid={isTooLong(language)}
-            value={text[language]}
-            onInput={(event) => setText({ ...text, [language]: event.currentTarget.value })}
+            {...textProps(editor, language)}
           />
           {isTooLong(language) && <ErrorLine text={t('siteadmin.document.tooLong')} />}
         </div>
@@ -89,31 +123,21 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: SiteDocume
       </p>
       {version !== undefined && (
         <label class="check">
-          <input type="checkbox" checked={isMinor} onChange={(event) => setMinor(event.currentTarget.checked)} />
+          <input {...checkboxProps(editor, 'minor')} />
           {t('siteadmin.document.minor')}
         </label>
       )}
-      <ErrorLine problem={problem} />
+      <EditorStatus editor={editor} labels={labels} />
       <div class="lever-row">
-        <GuardedButton type="submit" class="button" aria-disabled={isBusy}>
+        <GuardedButton type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('siteadmin.document.publish')}
         </GuardedButton>
         {version !== undefined && (
-          <button type="button" class="button ghost-danger" onClick={() => setWithdrawing(true)}>
+          <button type="button" class="button ghost-danger" onClick={withdraw}>
             {t('siteadmin.document.withdraw')}
           </button>
         )}
       </div>
-      {isWithdrawing && (
-        <Confirm
-          title={t('siteadmin.document.withdrawTitle')}
-          text={t('siteadmin.document.withdrawText')}
-          danger
-          yes={t('siteadmin.document.withdraw')}
-          onYes={withdraw}
-          onNo={() => setWithdrawing(false)}
-        />
-      )}
     </form>
   );
 }

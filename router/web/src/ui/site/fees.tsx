@@ -19,13 +19,23 @@ interface FeeEditorProps {
   onChange: (draft: FeesDraft) => void;
 }
 
+export const describeFees = ({ processing, rows }: FeesDraft): string =>
+  [
+    `${t('siteadmin.processing')}: ${processing || 0}`,
+    ...rows.flatMap((row) =>
+      FEE_AMOUNTS.filter((name) => row[name]).map(
+        (name) => `${t(`siteadmin.fees.${name}`)}: ${row[name]} ${row.currency}`,
+      ),
+    ),
+  ].join('\n');
+
 export function FeeEditor({ draft, showErrors, onChange }: FeeEditorProps): VNode {
   const { processing, rows } = draft;
   const unused = useCurrencies().filter((code) => !rows.some((row) => row.currency === code));
   const [nextCurrency] = unused;
   const isInvalid = showErrors && parseProcessing(processing) === undefined;
   return (
-    <fieldset class="stack" aria-describedby="site-fees-hint" data-testid="fee-rules">
+    <fieldset class="stack" aria-describedby="site-fees-hint" data-testid="fee-rules" data-field="fees">
       <legend>{t('siteadmin.fees')}</legend>
       <p class="hint" id="site-fees-hint">
         {t('siteadmin.fees.hint')}

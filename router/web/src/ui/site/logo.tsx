@@ -6,6 +6,7 @@ import { removeLogo, saveLogo } from '../../net/site';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
 import { Brand } from '../icons';
+import { confirmAction } from '../kit/dialog';
 import { FileButton } from '../kit/filebutton';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
@@ -52,6 +53,11 @@ export function LogoPanel(): VNode {
       if (png !== undefined) applySite(await saveLogo(png));
     });
   };
+  const remove = (): void =>
+    confirmAction(
+      { title: t('siteadmin.logo.remove'), text: t('images.removeText'), yes: t('siteadmin.logo.remove') },
+      () => run(() => removeLogo().then(applySite)),
+    );
   return (
     <section class="panel stack" aria-labelledby="site-logo">
       <h2 id="site-logo">{t('siteadmin.logo')}</h2>
@@ -61,7 +67,7 @@ export function LogoPanel(): VNode {
           {t('siteadmin.logo.upload')}
         </FileButton>
         {site.value.logo_url && (
-          <GuardedButton class="button ghost-danger" onClick={() => run(() => removeLogo().then(applySite))}>
+          <GuardedButton class="button ghost-danger" onClick={remove}>
             {t('siteadmin.logo.remove')}
           </GuardedButton>
         )}

@@ -1,14 +1,17 @@
 /** The staff's panel for the rules of withdrawals and returns. */
 import type { VNode } from 'preact';
+import type { ReturnRules } from '../../core/returns';
 import { t } from '../../i18n';
 import { getReturnRules, saveReturnRules } from '../../net/site';
-import { useSingleAction } from '../../state/action';
+import { useEditor } from '../../state/editor';
 import { usePaged } from '../../state/paged';
-import { submitted } from '../kit/forms';
-import { ErrorLine, PageEnd } from '../kit/states';
+import { byKey, checkboxProps, textProps } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
+import { PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 
 const PERIODS = [
+  { name: 'ship_days', min: 1, max: 90 },
   { name: 'withdrawal_days', min: 0, max: 90 },
   { name: 'send_days', min: 1, max: 30 },
   { name: 'transit_days', min: 1, max: 30 },
@@ -17,46 +20,59 @@ const PERIODS = [
 ] as const;
 const SWITCHES = ['rejects_undecided', 'traders_only', 'strikes_cancellations'] as const;
 
+const PERIOD_NAMES = PERIODS.map(({ name }) => name);
+
+const toDraft = (rules: ReturnRules) => ({
+  ...byKey(PERIOD_NAMES, (name) => String(rules[name] ?? '')),
+  ...byKey(SWITCHES, (name) => Boolean(rules[name])),
+});
+
 export function ReturnRulesPanel(): VNode {
   const list = usePaged(async (_, signal) => ({ items: [await getReturnRules(signal)] }));
-  const { isBusy, problem, run } = useSingleAction();
   const rules = list.items?.[0];
-  if (!rules) return <PageEnd list={list} />;
+  return rules ? <ReturnRulesForm rules={rules} /> : <PageEnd list={list} />;
+}
+
+function ReturnRulesForm({ rules }: { rules: ReturnRules }): VNode {
+  const editor = useEditor({ record: rules, toDraft, load: getReturnRules });
+  const { draft } = editor;
   const submit = (event: Event): void => {
-    const value = submitted(event);
-    const request = { ...rules, ship_days: Number(value('ship_days')) || null };
-    for (const { name } of PERIODS) request[name] = Number(value(name));
-    for (const name of SWITCHES) request[name] = value(name) !== '';
-    run(async () => {
-      await saveReturnRules(request);
-      toast(t('ui.saved'));
-    });
+    event.preventDefault();
+    const periods = byKey(PERIOD_NAMES, (name) => Number(draft[name]));
+    editor.save(
+      (shown) => saveReturnRules({ ...shown, ...draft, ...periods, ship_days: periods.ship_days || null }),
+      () => toast(t('ui.saved')),
+    );
   };
   return (
     <form class="panel stack" aria-labelledby="site-returns" data-testid="return-rules" onSubmit={submit}>
       <h2 id="site-returns">{t('returns.title')}</h2>
       <p class="muted">{t('returns.rules.text')}</p>
       <div class="site-fields">
-        <label class="field">
-          {t('returns.rules.ship_days')}
-          <input name="ship_days" type="number" min={1} max={90} defaultValue={String(rules.ship_days ?? '')} />
-        </label>
         {PERIODS.map((period) => (
           <label key={period.name} class="field">
             {t(`returns.rules.${period.name}`)}
-            <input {...period} type="number" required defaultValue={String(rules[period.name])} />
+            <input
+              {...period}
+              {...textProps(editor, period.name)}
+              type="number"
+              required={period.name !== 'ship_days'}
+            />
           </label>
         ))}
       </div>
       {SWITCHES.map((name) => (
         <label key={name} class="check">
-          <input type="checkbox" name={name} defaultChecked={rules[name]} />
+          <input {...checkboxProps(editor, name)} />
           {t(`returns.rules.${name}`)}
         </label>
       ))}
-      <ErrorLine problem={problem} />
+      <EditorStatus
+        editor={editor}
+        labels={byKey([...PERIOD_NAMES, ...SWITCHES], (name) => t(`returns.rules.${name}`))}
+      />
       <div>
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('ui.save')}
         </button>
       </div>

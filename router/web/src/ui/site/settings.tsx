@@ -6,16 +6,19 @@ import { parseAccent, parseCommission, parseCurrencies, withCategoryIds } from '
 import { t, withStrings } from '../../i18n';
 import { isOperator } from '../../net/session';
 import { getSettings, saveSettings, type SiteSettings } from '../../net/site';
-import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
+import { useEditor } from '../../state/editor';
 import { usePaged } from '../../state/paged';
+import type { FieldLabels } from '../kit/conflict';
+import { byKey } from '../kit/controls';
+import { EditorStatus } from '../kit/editorstatus';
 import { lazy } from '../kit/lazy';
 import { ErrorLine, PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 import { applySite } from './apply';
 import { CategoryEditor, type CategoryRow } from './categories';
 import { DocumentPanel } from './documents';
-import { FeeEditor } from './fees';
+import { describeFees, FeeEditor } from './fees';
 import { LogoPanel } from './logo';
 import { ReturnRulesPanel } from './returns';
 import { currentSection, SectionLinks, type SiteSection } from './sections';
@@ -29,7 +32,17 @@ const TaxPanel = lazy(async () => (await withStrings(import('../tax/settings'), 
 
 const DEFAULT_ACCENT = '#5b2bff';
 
-type TextField = 'name' | 'headlineEn' | 'headlineKo' | 'accent' | 'currencies' | 'commission' | 'addressSearch';
+/** The API's name of each text field. */
+const API_FIELDS = {
+  name: 'name',
+  headlineEn: 'headline.en',
+  headlineKo: 'headline.ko',
+  accent: 'accent',
+  currencies: 'currencies',
+  commission: 'commission_bps',
+  addressSearch: 'address_search_origin',
+};
+type TextField = keyof typeof API_FIELDS;
 type Draft = Record<TextField, string> & {
   fees: FeesDraft;
   categories: CategoryRow[];
@@ -113,39 +126,34 @@ function DocumentPanels(): VNode {
   );
 }
 
-/** The other panels raise the revision too. That is no conflict as long as these settings are as they were read. */
-async function currentRevision(read: SiteSettings): Promise<number> {
-  const latest = await getSettings();
-  const isUnchanged = JSON.stringify({ ...latest, revision: read.revision }) === JSON.stringify(read);
-  return (isUnchanged ? latest : read).revision ?? 0;
+const fieldLabels = (): FieldLabels<Draft> => ({
+  ...byKey(Object.keys(API_FIELDS) as TextField[], (name) => t(`siteadmin.${name}`)),
+  fees: [t('siteadmin.fees'), describeFees],
+  categories: [t('siteadmin.categories'), (rows) => rows.map((row) => `${row.name} ${row.name_ko}`).join('\n')],
+  selling: [t('siteadmin.selling'), (selling) => t(`siteadmin.selling.${selling}`)],
+});
+
+function showSaved({ name, headline = null, accent, currencies, categories, selling }: SiteSettings): void {
+  const theme_url = accent ? `/themes/${accent.slice(1)}.css` : null;
+  applySite({ ...site.value, name, headline, currencies, categories, selling, theme_url });
+  toast(t('ui.saved'));
 }
 
 function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
-  const [draft, setDraft] = useState(() => toDraft(settings));
-  const [read, setRead] = useState(settings);
+  const editor = useEditor({ record: settings, toDraft, load: getSettings });
+  const { draft, change } = editor;
   const [wasSubmitted, setSubmitted] = useState(false);
-  const { isBusy, problem, run } = useSingleAction();
   const submit = (event: Event): void => {
     event.preventDefault();
     const request = toSettings(draft);
-    setSubmitted(true);
-    if (!request) return;
-    run(async () => {
-      const saved = await saveSettings({ ...request, revision: await currentRevision(read) });
-      setRead(saved);
-      const { name, headline = null, accent, currencies, categories, selling } = saved;
-      const theme_url = accent ? `/themes/${accent.slice(1)}.css` : null;
-      applySite({ ...site.value, name, headline, currencies, categories, selling, theme_url });
-      setDraft(toDraft(saved));
-      setSubmitted(false);
-      toast(t('ui.saved'));
-    });
+    setSubmitted(!request);
+    if (request) editor.save((shown) => saveSettings({ ...shown, ...request, revision: null }), showSaved);
   };
   const field = (name: TextField, parsed: unknown): FieldProps => ({
     name,
     value: draft[name],
     isInvalid: wasSubmitted && parsed === undefined,
-    onInput: (event) => setDraft({ ...draft, [name]: event.currentTarget.value }),
+    onInput: (event) => change({ [name]: event.currentTarget.value }),
   });
   const accent = parseAccent(draft.accent);
   return (
@@ -159,7 +167,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
             class="site-color"
             aria-label={t('siteadmin.pickColor')}
             value={accent ?? DEFAULT_ACCENT}
-            onInput={(event) => setDraft({ ...draft, accent: event.currentTarget.value })}
+            onInput={(event) => change({ accent: event.currentTarget.value })}
           />
         </Field>
         <Field {...field('headlineEn', draft.headlineEn)} maxLength={80} />
@@ -167,7 +175,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
         <Field {...field('currencies', parseCurrencies(draft.currencies))} autocapitalize="characters" />
         <Field {...field('commission', parseCommission(draft.commission))} inputMode="decimal" />
       </div>
-      <FeeEditor draft={draft.fees} showErrors={wasSubmitted} onChange={(fees) => setDraft({ ...draft, fees })} />
+      <FeeEditor draft={draft.fees} showErrors={wasSubmitted} onChange={(fees) => change({ fees })} />
       <fieldset class="field">
         <legend>{t('siteadmin.selling')}</legend>
         {(['open', 'approval'] as const).map((selling) => (
@@ -177,7 +185,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
               name="selling"
               value={selling}
               checked={draft.selling === selling}
-              onChange={() => setDraft({ ...draft, selling })}
+              onChange={() => change({ selling })}
             />
             <span class="site-choice">
               {t(`siteadmin.selling.${selling}`)}
@@ -186,7 +194,7 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
           </label>
         ))}
       </fieldset>
-      <CategoryEditor rows={draft.categories} onChange={(categories) => setDraft({ ...draft, categories })} />
+      <CategoryEditor rows={draft.categories} onChange={(categories) => change({ categories })} />
       <Field
         {...field('addressSearch', draft.addressSearch)}
         inputMode="url"
@@ -194,15 +202,10 @@ function SettingsForm({ settings }: { settings: SiteSettings }): VNode {
         placeholder="https://address.example.com"
         spellcheck={false}
       />
-      <ErrorLine problem={problem} />
-      {problem?.code === 'invalid' && (
-        <p class="hint" lang="en">
-          {problem.detail}
-        </p>
-      )}
+      <EditorStatus editor={editor} labels={fieldLabels()} />
       {wasSubmitted && !toSettings(draft) && <ErrorLine text={t('reason.invalid')} />}
       <p>
-        <button type="submit" class="button" aria-disabled={isBusy}>
+        <button type="submit" class="button" aria-disabled={editor.isBusy}>
           {t('settings.save')}
         </button>
       </p>
@@ -229,7 +232,14 @@ function Field({ name, isInvalid, children, ...input }: FieldProps): VNode {
       <label for={id}>{t(`siteadmin.${name}`)}</label>
       <div class="row">
         {children}
-        <input {...input} id={id} autocomplete="off" aria-invalid={isInvalid} aria-describedby={`${id}-hint`} />
+        <input
+          {...input}
+          id={id}
+          data-field={API_FIELDS[name]}
+          autocomplete="off"
+          aria-invalid={isInvalid}
+          aria-describedby={`${id}-hint`}
+        />
       </div>
       <p class={isInvalid ? 'field-error' : 'hint'} id={`${id}-hint`}>
         {t(`siteadmin.${name}.hint`)}

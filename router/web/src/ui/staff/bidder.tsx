@@ -6,9 +6,11 @@ import { t, when } from '../../i18n';
 import { banGuest, clearStrikes, getBidderRecord, unbanGuest } from '../../net/bidders';
 import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
-import { submitted } from '../kit/forms';
+import { confirmAction } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
+import { partyName } from '../kit/names';
 import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
+import { BanForm } from './ban';
 import { RemoveMessages } from './messages';
 
 const POLL_MS = 60_000;
@@ -22,11 +24,12 @@ export function BidderPanel({ id }: { id: string }): VNode {
   const { problem, run } = useSingleAction();
   if (!record) return hasFailed ? <WarningBanner text={t('reason.unavailable')} /> : <SkeletonRows count={1} />;
   const change = (request: () => Promise<BidderRecord>) => run(async () => setRecord(await request()));
-  const ban = (event: Event) => {
-    const reason = submitted(event)('reason');
-    change(() => banGuest(id, reason));
-  };
   const { strikes, banned, shared_card: card, suspended_until_ms: untilMs } = record;
+  const clear = (): void =>
+    confirmAction(
+      { title: t('bidder.clear'), text: t('staff.clearStrikesText', { n: strikes.length }), yes: t('bidder.clear') },
+      () => change(() => clearStrikes(id)),
+    );
   return (
     <div class="stack" data-testid="bidder-record" data-strikes={strikes.length} data-banned={banned}>
       <p>{t('bidder.summary', { paid: record.paid_orders, strikes: strikes.length })}</p>
@@ -45,12 +48,7 @@ export function BidderPanel({ id }: { id: string }): VNode {
       ))}
       {strikes.length > 0 && (
         <p>
-          <GuardedButton
-            meaning={id}
-            class="button soft"
-            data-verb="clear-strikes"
-            onClick={() => change(() => clearStrikes(id))}
-          >
+          <GuardedButton meaning={id} class="button soft" data-verb="clear-strikes" onClick={clear}>
             {t('bidder.clear')}
           </GuardedButton>
         </p>
@@ -69,18 +67,7 @@ export function BidderPanel({ id }: { id: string }): VNode {
       )}
       {banned === true && <RemoveMessages id={id} />}
       {banned === false && (
-        <form class="row" onSubmit={ban}>
-          <input
-            name="reason"
-            required
-            maxLength={200}
-            aria-label={t('staff.banReason')}
-            placeholder={t('staff.banReason')}
-          />
-          <GuardedButton meaning={id} type="submit" class="button danger" data-verb="ban-guest">
-            {t('staff.ban')}
-          </GuardedButton>
-        </form>
+        <BanForm id={id} name={partyName(id)} field="reason" onBan={(reason) => change(() => banGuest(id, reason))} />
       )}
       <ErrorLine problem={problem} />
     </div>

@@ -11,6 +11,7 @@ import { Shield } from '../icons';
 import { userName } from '../kit/names';
 import { EmptyState, PageEnd } from '../kit/states';
 import { DisputeLine } from '../orders/aftersale/dispute';
+import { useCurrentQueue } from './queues';
 
 export function Disputes(): VNode {
   const list = usePaged(async (cursor, signal) => {
@@ -21,6 +22,7 @@ export function Disputes(): VNode {
     );
     return page;
   });
+  useCurrentQueue('disputes', list);
   return (
     <section class="stack" data-testid="disputes">
       <h2 class="quiet">{t('staff.tab.disputes')}</h2>

@@ -10,6 +10,7 @@ import { usePolling } from '../../state/polling';
 import { Shield } from '../icons';
 import { EmptyState, PageEnd } from '../kit/states';
 import { LimitButton } from './limit';
+import { useCurrentQueue } from './queues';
 import { UserLink } from './userlink';
 
 const POLL_MS = 15_000;
@@ -27,6 +28,7 @@ export function Exposures(): VNode {
     );
     return page;
   });
+  useCurrentQueue('exposures', list);
   // An exposure whose rank changes can be on two pages. It keeps its first place, and shows its latest figures.
   const rows = new Map(list.items?.map((exposure) => [keyOf(exposure), exposure]));
   return (

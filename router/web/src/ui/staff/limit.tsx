@@ -3,13 +3,14 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { parseMoney } from '../../core/money';
 import { money, t } from '../../i18n';
-import { type Exposure, setExposureLimit } from '../../net/exposures';
+import { type Exposure, getUserExposures, setExposureLimit } from '../../net/exposures';
 import { isOperator, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { AmountInput } from '../amount';
 import { Dialog } from '../kit/dialog';
-import { submitted } from '../kit/forms';
+import { ignoreEnter, submitted } from '../kit/forms';
 import { partyName } from '../kit/names';
 import { plainOptions } from '../kit/options';
 import { ErrorLine } from '../kit/states';
@@ -55,8 +56,14 @@ export function LimitButton(props: LimitProps): VNode | null {
   );
 }
 
+const factsOf = ({ limit, currency, is_staff_limit: isStaffLimit }: Exposure): Facts => ({
+  [t('exposure.current')]: `${money(limit, currency)}${isStaffLimit ? ` (${t('exposure.staffLimit')})` : ''}`,
+});
+
 function LimitForm({ user, current, onChange }: LimitProps): VNode {
   const offered = useCurrencies();
+  // Polling goes on behind the dialog.
+  const [shown, setShown] = useState(current);
   const [chosen, choose] = useState(current?.currency);
   const currency = chosen ?? offered[0] ?? 'USD';
   const [text, setText] = useState('');
@@ -71,19 +78,22 @@ function LimitForm({ user, current, onChange }: LimitProps): VNode {
     setSubmitted(true);
     if (limit === undefined && !isAutomatic) return;
     const role = field('role') === 'buyer' ? 'buyer' : 'seller';
-    run(async () =>
-      onChange(
-        await setExposureLimit(user, {
-          role,
-          currency,
-          reason: field('reason'),
-          ...(limit !== undefined && { limit }),
-        }),
-      ),
-    );
+    const refresh = async (): Promise<Exposure | undefined> => {
+      const found = (await getUserExposures(user)).find((one) => one.role === role && one.currency === currency);
+      setShown(found);
+      return found;
+    };
+    run(async () => {
+      const request = setExposureLimit(
+        user,
+        { role, currency, reason: field('reason'), ...(limit !== undefined && { limit }) },
+        shown?.etag,
+      );
+      onChange(await (shown ? request.catch(explainOutdated(shown, refresh, factsOf)) : request));
+    });
   };
   return (
-    <form class="stack" onSubmit={submit}>
+    <form class="stack" data-currency={currency} onSubmit={submit}>
       <p class="muted">{t('exposure.warn')}</p>
       <ScopeFields
         roles={current ? [current.role] : ['seller', 'buyer']}
@@ -91,7 +101,7 @@ function LimitForm({ user, current, onChange }: LimitProps): VNode {
         currency={currency}
         onCurrency={choose}
       />
-      {current?.is_staff_limit && (
+      {shown?.is_staff_limit && (
         <label class="check">
           <input type="checkbox" name="automatic" checked={isAutomatic} onChange={() => setAutomatic(!isAutomatic)} />
           {t('exposure.automatic')}
@@ -110,7 +120,7 @@ function LimitForm({ user, current, onChange }: LimitProps): VNode {
       )}
       <label class="field">
         {t('exposure.reason')}
-        <input name="reason" required pattern=".*\S.*" maxLength={200} autocomplete="off" />
+        <input name="reason" required pattern=".*\S.*" maxLength={200} autocomplete="off" onKeyDown={ignoreEnter} />
       </label>
       <ErrorLine problem={problem} />
       <button type="submit" class="button big" aria-disabled={isBusy}>

@@ -1,6 +1,7 @@
 /** Which tab shows each of the staff's queues, and how much work waits there. */
-import { useRef } from 'preact/hooks';
+import { useEffect, useRef } from 'preact/hooks';
 import { staffQueues } from '../../state/inbox';
+import type { Paged } from '../../state/paged';
 
 /** The lists of the Users tab. Each is a value of the `tab` parameter, which notices and e-mail link to. */
 export const USER_LISTS = ['sellers', 'identities', 'exposures', 'approved', 'rejected'] as const;
@@ -15,12 +16,19 @@ export function queueLength(tab: string | undefined): number | undefined {
   return lengths[tab ?? ''];
 }
 
-/** Counts how often work has arrived in an empty queue, whose view would otherwise contradict its badge. */
-export function useArrivals(tab: string | undefined): number {
+/**
+ * Reads a queue's list again when its badge changes, so that the two agree. With `keyOf`, a row that is already shown
+ * stays as it is, because the reader may be deciding on it.
+ */
+export function useCurrentQueue<T>(tab: string, list: Paged<T>, keyOf?: (item: T) => string): void {
   const length = queueLength(tab);
-  const { current: seen } = useRef({ tab, length, arrivals: 0 });
-  if (seen.tab === tab && seen.length === 0 && length) seen.arrivals += 1;
-  seen.tab = tab;
-  seen.length = length;
-  return seen.arrivals;
+  const previous = useRef(length);
+  const keepShown = (current: T[], shown: T[]): T[] =>
+    current.map((item) => shown.find((one) => keyOf && keyOf(one) === keyOf(item)) ?? item);
+  useEffect(() => {
+    if (previous.current !== length && length !== undefined && (previous.current !== undefined || list.items))
+      // The list stays as it is if this fails, and each decision is checked by the server.
+      list.refresh(keepShown).catch(() => undefined);
+    previous.current = length;
+  }, [length]);
 }

@@ -26,7 +26,7 @@ export function Reconciliation(): VNode | null {
     <section class="panel stack books" data-testid="reconciliation">
       <h2>{t('reconcile.title')}</h2>
       <p class="muted small">{t('reconcile.text')}</p>
-      <form class="books-controls" onSubmit={start}>
+      <form class="books-controls" data-transient onSubmit={start}>
         <select name="days" aria-label={t('dashboard.period')}>
           {PERIOD_DAYS.map((n) => (
             <option key={n} value={n}>

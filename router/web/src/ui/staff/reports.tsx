@@ -5,17 +5,19 @@ import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import { t, tn, when } from '../../i18n';
 import { isModerator, oversees } from '../../net/session';
-import { endReportedShow, listReports, type ReportCase, resolveReport } from '../../net/social';
+import { listReports, type ReportCase, type Resolution, resolveReport } from '../../net/social';
 import { useSingleAction } from '../../state/action';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { usePaged } from '../../state/paged';
 import { Flag } from '../icons';
 import { FilterChips } from '../kit/chips';
-import { Confirm } from '../kit/dialog';
+import { confirmAction, confirmDiscard } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { userName } from '../kit/names';
 import { EmptyState, ErrorLine, PageEnd } from '../kit/states';
 import { toast } from '../kit/toast';
 import { BidderPanel } from './bidder';
+import { useCurrentQueue } from './queues';
 
 const PAGES = { user: 'seller', auction: 'room', show: 'show' } as const;
 
@@ -29,7 +31,7 @@ export function Reports(): VNode {
         current={status}
         label={t('staff.tab.reports')}
         name={(one) => t(`staff.reports.${one}`)}
-        onChange={setStatus}
+        onChange={(next) => confirmDiscard(() => setStatus(next))}
       />
       <Queue key={status} status={status} />
     </section>
@@ -38,6 +40,7 @@ export function Reports(): VNode {
 
 function Queue({ status }: { status: 'open' | 'closed' }): VNode {
   const list = usePaged((cursor) => listReports(status, cursor));
+  useCurrentQueue(status === 'open' ? 'reports' : status, list, ({ id }) => id);
   return (
     <>
       {list.items?.map((item, index) => (
@@ -45,7 +48,8 @@ function Queue({ status }: { status: 'open' | 'closed' }): VNode {
           key={`${item.id} ${item.resolution ? index : ''}`}
           item={item}
           index={index}
-          onResolved={() => list.update((items) => items.filter((one) => one !== item))}
+          refresh={async () => (await list.refresh()).find(({ id }) => id === item.id)}
+          onResolved={() => list.update((items) => items.filter(({ id }) => id !== item.id))}
         />
       ))}
       <PageEnd list={list} empty={<EmptyState icon={<Flag />} title={t(`staff.reports.none.${status}`)} />} />
@@ -67,20 +71,53 @@ function GuestActions({ id }: { id: string }): VNode {
   );
 }
 
-function Case({ item, index, onResolved }: { item: ReportCase; index: number; onResolved: () => void }): VNode {
+const factsOf = ({ count, reports }: ReportCase): Facts => ({
+  [t('staff.tab.reports')]: String(count),
+  [t('report.why')]: reports
+    .map(({ reason, by, name, note }) =>
+      [t(`report.reason.${reason}`), `(${userName(by, name)})`, note].join(' ').trim(),
+    )
+    .join('\n'),
+});
+
+interface CaseProps {
+  item: ReportCase;
+  index: number;
+  refresh: () => Promise<ReportCase | undefined>;
+  onResolved: () => void;
+}
+
+function Case({ item, index, refresh, onResolved }: CaseProps): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [note, setNote] = useState('');
-  const resolve = (outcome: 'actioned' | 'dismissed') =>
-    run(() => resolveReport(item.id, outcome, note.trim()).then(onResolved));
-  const [isConfirming, setConfirming] = useState(false);
-  const endShow = (): void => {
-    setConfirming(false);
-    run(async () => {
-      await endReportedShow(item.id, note.trim());
-      toast(t('dashboard.showEnded'));
-      onResolved();
-    });
+  const close = (
+    resolution: Omit<Resolution, 'note'>,
+    question: { title: string; text: string; yes: string },
+  ): void => {
+    if (isBusy) return;
+    const children = <strong>{item.title || item.subject}</strong>;
+    confirmAction({ ...question, children }, () =>
+      run(async () => {
+        await resolveReport(item, { ...resolution, note: note.trim() }).catch(explainOutdated(item, refresh, factsOf));
+        if (resolution.end_show) toast(t('dashboard.showEnded'));
+        onResolved();
+      }),
+    );
   };
+  const resolve = (outcome: Resolution['outcome']): void =>
+    close(
+      { outcome },
+      {
+        title: t('staff.closeAsk'),
+        text: t('staff.closeText', { reports: tn('staff.reportCount', item.count) }),
+        yes: t(outcome === 'dismissed' ? 'staff.dismiss' : 'staff.resolve'),
+      },
+    );
+  const endShow = (): void =>
+    close(
+      { outcome: 'actioned', end_show: true },
+      { title: t('dashboard.endShowAsk'), text: t('dashboard.endShowText'), yes: t('dashboard.endShow') },
+    );
   const { resolution } = item;
   const account = item.kind === 'user' ? item.subject : item.owner;
   return (
@@ -158,31 +195,11 @@ function Case({ item, index, onResolved }: { item: ReportCase; index: number; on
             {t('staff.resolve')}
           </GuardedButton>
           {item.kind === 'show' && (
-            <button
-              type="button"
-              class="button danger"
-              data-verb="end-show"
-              aria-disabled={isBusy}
-              onClick={() => setConfirming(!isBusy)}
-            >
+            <button type="button" class="button danger" data-verb="end-show" aria-disabled={isBusy} onClick={endShow}>
               {t('dashboard.endShow')}
             </button>
           )}
         </div>
-      )}
-      {isConfirming && (
-        <Confirm
-          danger
-          title={t('dashboard.endShowAsk')}
-          text={t('dashboard.endShowText')}
-          yes={t('dashboard.endShow')}
-          onYes={endShow}
-          onNo={() => setConfirming(false)}
-        >
-          <p>
-            <strong>{item.title}</strong>
-          </p>
-        </Confirm>
       )}
       <ErrorLine problem={problem} />
     </article>

@@ -4,17 +4,19 @@ import { useEffect, useState } from 'preact/hooks';
 import { isGuest, isMember } from '../../core/names';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
-import { t, when, withStrings } from '../../i18n';
+import { nameOf, t, when, withStrings } from '../../i18n';
 import { findHandle, problemOf } from '../../net/api';
 import { updateUser, lookUp } from '../../net/staff';
-import { isModerator, isOperator, oversees } from '../../net/session';
+import { isModerator, isOperator, oversees, users } from '../../net/session';
 import { decideApplication } from '../../net/site';
 import { searchUsers, searchUsersByPrefix, type UserMatch } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { badgeText } from '../../state/badges';
 import { query, setQuery } from '../../state/navigation';
+import { explainOutdated, type Facts } from '../../state/outdated';
 import { site, useSite } from '../../state/site';
 import { Avatar } from '../kit/avatar';
+import { confirmDiscard } from '../kit/dialog';
 import { Disclosure } from '../kit/disclosure';
 import { submitted } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
@@ -25,17 +27,17 @@ import { namedTab } from '../kit/tabs';
 import { toast } from '../kit/toast';
 import { useIssuerName } from '../signin';
 import { Applications } from './applications';
+import { BanForm } from './ban';
 import { BidderPanel } from './bidder';
 import { Exposures, UserExposures } from './exposures';
 import { RemoveMessages } from './messages';
 import { StaffPayoutAccount } from './payoutaccount';
-import { queueLength, useArrivals, USER_LISTS, type UserList } from './queues';
+import { queueLength, USER_LISTS, type UserList } from './queues';
+import { RolesForm } from './roles';
 
 const loadIdentities = () => withStrings(import('../identity/queue'), 'identity');
 const IdentityQueue = lazy(async () => (await loadIdentities()).IdentityQueue);
 const UserIdentity = lazy(async () => (await loadIdentities()).UserIdentity);
-
-const ROLES = ['bidder', 'seller', 'moderator', 'auditor', 'operator'] as const;
 
 /** An id or `@handle` is looked up directly, which also finds accounts that the search has not indexed yet. */
 async function find(text: string): Promise<UserMatch[]> {
@@ -61,7 +63,6 @@ export function Users(): VNode {
   const canVerify = useSite().identity?.sellers && isOperator.value;
   const lists = USER_LISTS.filter((one) => one !== 'identities' || canVerify);
   const list = lists.find((one) => one === namedTab());
-  const arrivals = useArrivals(list);
   const [matches, setMatches] = useState<UserMatch[] | undefined>(undefined);
   const [account, setAccount] = useState<Account | undefined>(undefined);
   // The id of a guest or of an erased account, neither of which is in the directory.
@@ -93,10 +94,14 @@ export function Users(): VNode {
     });
   const linked = new URLSearchParams(query.value).get('q') ?? '';
   useEffect(() => (linked ? search(linked) : undefined), [linked]);
+  const submit = (event: Event): void => {
+    const text = submitted(event)('who');
+    confirmDiscard(() => search(text));
+  };
   return (
     <section class="stack">
       <h2 class="quiet">{t('staff.tab.users')}</h2>
-      <form class="row" onSubmit={(event) => search(submitted(event)('who'))}>
+      <form class="row" onSubmit={submit}>
         <input
           id="staff-who"
           name="who"
@@ -129,7 +134,7 @@ export function Users(): VNode {
           </a>
         ))}
       </nav>
-      {list && <ListView key={`${list} ${arrivals}`} list={list} />}
+      {list && <ListView key={list} list={list} />}
       {!list && (
         <>
           <ErrorLine problem={problem} />
@@ -152,7 +157,9 @@ export function Users(): VNode {
                     class="user-match"
                     data-match={id}
                     aria-pressed={id === account?.id}
-                    onClick={() => run(async () => setAccount(await lookUp(id)))}
+                    onClick={() =>
+                      id === account?.id || confirmDiscard(() => run(async () => setAccount(await lookUp(id))))
+                    }
                   >
                     <Avatar id={id} name={name} />
                     <span>
@@ -188,18 +195,30 @@ function IdentityDisclosure({ id }: { id: string }): VNode | null {
   );
 }
 
+const factsOf = ({ name, roles, blocked }: Account): Facts => ({
+  [t('signin.name')]: name,
+  [t('staff.roles')]: roles.map((role) => nameOf('staff.role', role)).join('\n'),
+  [t('staff.banReason')]: blocked,
+});
+
 function AccountPanel({ account, onChange }: { account: Account; onChange: (account: Account) => void }): VNode {
   const issuerName = useIssuerName();
   const { problem, run } = useSingleAction();
-  const change = (body: Parameters<typeof updateUser>[1]) =>
-    run(async () => {
-      onChange(await updateUser(account.id, body));
-      toast(t('ui.saved'));
-    });
-  const saveRoles = (event: Event) => {
-    const isChecked = submitted(event);
-    change({ roles: ROLES.filter((role) => isChecked(role)) });
+  const [refreshes, setRefreshes] = useState(0);
+  const showSaved = (saved: Account): void => {
+    onChange(saved);
+    toast(t('ui.saved'));
   };
+  const refresh = async (): Promise<Account> => {
+    const current = await lookUp(account.id);
+    onChange(current);
+    if (current.roles.join() !== account.roles.join()) setRefreshes(refreshes + 1);
+    return current;
+  };
+  const setBan = (blocked: string): void =>
+    run(() =>
+      updateUser(account.id, { blocked }, account.etag).then(showSaved, explainOutdated(account, refresh, factsOf)),
+    );
   const approveSeller = () =>
     run(async () => {
       await decideApplication(account.id, true, '');
@@ -241,27 +260,11 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
         <dt>{t('staff.joined')}</dt>
         <dd>{when(account.since_ms)}</dd>
       </dl>
-      <form class="stack" onSubmit={saveRoles}>
-        <fieldset disabled={!isOperator.value}>
-          <legend>{t('staff.roles')}</legend>
-          {ROLES.map((role) => (
-            <label key={role} class="check">
-              <input type="checkbox" name={role} value={role} defaultChecked={account.roles.includes(role)} />
-              {t(`staff.role.${role}`)}
-            </label>
-          ))}
-        </fieldset>
-        {isOperator.value && (
-          <p class="lever-row">
-            <button type="submit" class="button soft">
-              {t('staff.saveRoles')}
-            </button>
-            <GuardedButton meaning={account.id} class="button soft" data-verb="approve-seller" onClick={approveSeller}>
-              {t('sellers.direct')}
-            </GuardedButton>
-          </p>
-        )}
-      </form>
+      <RolesForm key={refreshes} account={account} onSaved={showSaved}>
+        <GuardedButton meaning={account.id} class="button soft" data-verb="approve-seller" onClick={approveSeller}>
+          {t('sellers.direct')}
+        </GuardedButton>
+      </RolesForm>
       {isBanned && (
         <p class="banner bad" role="status">
           {t('staff.banned', { why: account.blocked ?? '' })}
@@ -270,28 +273,14 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
       {isOperator.value &&
         (isBanned ? (
           <p>
-            <GuardedButton
-              meaning={account.id}
-              class="button soft"
-              data-verb="unban"
-              onClick={() => change({ blocked: '' })}
-            >
+            <GuardedButton meaning={account.id} class="button soft" data-verb="unban" onClick={() => setBan('')}>
               {t('staff.unban')}
             </GuardedButton>
           </p>
         ) : (
-          <form class="row" onSubmit={(event) => change({ blocked: submitted(event)('why') || '-' })}>
-            <input
-              name="why"
-              required
-              maxLength={200}
-              aria-label={t('staff.banReason')}
-              placeholder={t('staff.banReason')}
-            />
-            <GuardedButton meaning={account.id} type="submit" class="button danger">
-              {t('staff.ban')}
-            </GuardedButton>
-          </form>
+          account.id !== users.bidder.value?.id && (
+            <BanForm id={account.id} name={account.name} field="blocked" onBan={setBan} />
+          )
         ))}
       <ErrorLine problem={problem} />
       {isBanned && isModerator.value && <RemoveMessages id={account.id} />}

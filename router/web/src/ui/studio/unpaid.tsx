@@ -31,7 +31,7 @@ export function UnpaidLot({
       const order = await getOrderPage(sale.auction, 'seller', { offer: sale.offer });
       if (order.state !== 'canceled') {
         if (!isAwaitingBuyer(order) || !order.available_actions.includes('cancel')) return setDialog('paying');
-        await actOnOrder(order, 'seller', { action: 'cancel' });
+        await actOnOrder(order, 'seller', { action: 'cancel' }, { etag: order.etag });
       }
       return relist();
     });

@@ -1,86 +1,96 @@
-/** The editor of the tax rate table. Its inputs are read when the form is submitted. */
+/** The editor of the tax rate table. */
 import type { VNode } from 'preact';
-import { useId, useState } from 'preact/hooks';
-import { type TaxRate, toPercent, toPpm } from '../../core/tax';
-import { t } from '../../i18n';
+import { useId } from 'preact/hooks';
+import { jurisdictionName, type TaxRate, toPercent, toPpm } from '../../core/tax';
+import { locale, t } from '../../i18n';
 import { categoryName, useCategories } from '../../state/catalog';
+import { checkboxProps, type Editable, partOf, textProps } from '../kit/controls';
 import { CountrySelect } from '../orders/address';
 
 const MAX_RATES = 200;
 
-export interface RateRow {
-  key: number;
-  /** Its country is current, and the rest is what the inputs started with. */
-  rate: TaxRate;
-}
-
-export const readRate = ({ key, rate }: RateRow, read: (name: string) => string): TaxRate => ({
+export const toRateDraft = (rate: TaxRate) => ({
   country: rate.country,
-  region: read(`${key}.region`),
-  region_names: read(`${key}.region_names`)
+  region: rate.region ?? '',
+  region_names: rate.region_names?.join(', ') ?? '',
+  postal_prefix: rate.postal_prefix ?? '',
+  category: rate.category ?? '',
+  rate: String(toPercent(rate.rate_ppm)),
+  shipping: Boolean(rate.taxes_shipping),
+});
+export type RateDraft = ReturnType<typeof toRateDraft>;
+
+export const toRate = ({ rate, shipping, region_names: names, ...place }: RateDraft): TaxRate => ({
+  ...place,
+  region_names: names
     .split(',')
     .map((name) => name.trim())
     .filter(Boolean) as NonNullable<TaxRate['region_names']>,
-  postal_prefix: read(`${key}.postal_prefix`),
-  category: read(`${key}.category`),
-  rate_ppm: toPpm(read(`${key}.rate`)),
-  taxes_shipping: read(`${key}.shipping`) !== '',
+  rate_ppm: toPpm(rate),
+  taxes_shipping: shipping,
 });
 
-export const PercentField = ({ name, label, ppm }: { name: string; label: string; ppm: number }): VNode => (
+/** One line for each rate. */
+export const describeRates = (rates: RateDraft[]): string =>
+  rates
+    .map(({ country, rate, shipping, ...scope }) =>
+      [
+        jurisdictionName(country, locale.value),
+        ...Object.values(scope),
+        `${rate}%`,
+        shipping && t('tax.rates.shipping'),
+      ]
+        .filter(Boolean)
+        .join(' · '),
+    )
+    .join('\n');
+
+export const PercentField = ({ label, ...input }: { label: string } & ReturnType<typeof textProps>): VNode => (
   <label class="field">
     {`${label} (%)`}
-    <input name={name} type="number" required min={0} max={100} step={0.0001} defaultValue={String(toPercent(ppm))} />
+    <input {...input} type="number" required min={0} max={100} step={0.0001} />
   </label>
 );
 
-interface RateTableProps {
-  rows: RateRow[];
-  /** The field that the server refused, which can be in a row. */
-  refusedPath: string | null | undefined;
-  onChange: (rows: RateRow[]) => void;
-}
-
-export function RateTable({ rows, refusedPath, onChange }: RateTableProps): VNode {
-  const last = rows.at(-1);
-  const blank = {
-    key: (last?.key ?? -1) + 1,
-    rate: { country: last?.rate.country ?? '', rate_ppm: 0, taxes_shipping: true },
-  };
+export function RateTable({ rates, onChange }: { rates: RateDraft[]; onChange: (rates: RateDraft[]) => void }): VNode {
+  const blank = toRateDraft({ country: rates.at(-1)?.country ?? '', rate_ppm: 0, taxes_shipping: true });
   return (
     <>
-      {rows.map((row, index) => (
-        <div
-          key={row.key}
-          class="zone stack"
-          role="group"
-          aria-label={`${t('tax.rate')} ${index + 1}`}
-          data-testid="tax-rate"
-        >
-          <RateInputs row={row} onChange={(next) => onChange(rows.map((one) => (one === row ? next : one)))} />
-          {refusedPath?.startsWith(`rates[${index}]`) && <p class="field-error">{t('tax.rates.refused')}</p>}
-          <div class="panel-head">
-            <label class="check">
-              <input type="checkbox" name={`${row.key}.shipping`} defaultChecked={row.rate.taxes_shipping} />
-              {t('tax.rates.shipping')}
-            </label>
-            <button
-              type="button"
-              class="button ghost-danger small"
-              onClick={() => onChange(rows.filter((one) => one !== row))}
-            >
-              {t('tax.rates.remove')}
-            </button>
+      {rates.map((rate, index) => {
+        const row = partOf(rate, (next) => onChange(rates.with(index, next)));
+        return (
+          <div
+            key={index}
+            class="zone stack"
+            role="group"
+            aria-label={`${t('tax.rate')} ${index + 1}`}
+            data-testid="tax-rate"
+            data-field={`rates[${index}]`}
+          >
+            <RateInputs row={row} index={index} />
+            <div class="panel-head">
+              <label class="check">
+                <input {...checkboxProps(row, 'shipping')} name={`${index}.shipping`} />
+                {t('tax.rates.shipping')}
+              </label>
+              <button
+                type="button"
+                class="button ghost-danger small"
+                onClick={() => onChange(rates.toSpliced(index, 1))}
+              >
+                {t('tax.rates.remove')}
+              </button>
+            </div>
           </div>
-        </div>
-      ))}
-      {rows.length < MAX_RATES && (
+        );
+      })}
+      {rates.length < MAX_RATES && (
         <p>
           <button
             type="button"
             class="button soft small"
             data-testid="add-tax-rate"
-            onClick={() => onChange([...rows, blank])}
+            onClick={() => onChange([...rates, blank])}
           >
             {t('tax.rates.add')}
           </button>
@@ -90,44 +100,38 @@ export function RateTable({ rows, refusedPath, onChange }: RateTableProps): VNod
   );
 }
 
-function RateInputs({ row: { key, rate }, onChange }: { row: RateRow; onChange: (row: RateRow) => void }): VNode {
+function RateInputs({ row, index }: { row: Editable<RateDraft>; index: number }): VNode {
   const id = useId();
-  const [category, setCategory] = useState(rate.category ?? '');
+  const { country, category } = row.draft;
   const names = new Map(useCategories().map((one) => [one.id, categoryName(one)]));
   // A deleted category's rate must not silently become that of all categories.
-  if (rate.category && !names.has(rate.category)) names.set(rate.category, rate.category);
+  if (category && !names.has(category)) names.set(category, category);
+  const control = (field: Exclude<keyof RateDraft, 'shipping'>) => ({
+    ...textProps(row, field),
+    name: `${index}.${field}`,
+  });
   const code = (field: 'region' | 'postal_prefix') => (
     <label class="field">
       {t(`tax.rates.${field}`)}
-      <input
-        name={`${key}.${field}`}
-        pattern="[A-Za-z0-9]*"
-        maxLength={16}
-        placeholder={t('tax.rates.any')}
-        defaultValue={rate[field] ?? ''}
-      />
+      <input {...control(field)} pattern="[A-Za-z0-9]*" maxLength={16} placeholder={t('tax.rates.any')} />
     </label>
   );
   return (
     <div class="zone-fields">
       <div class="field">
         <label for={id}>{t('identity.field.country')}</label>
-        <CountrySelect
-          id={id}
-          value={rate.country}
-          onChange={(country) => onChange({ key, rate: { ...rate, country } })}
-        />
+        <CountrySelect id={id} value={country} onChange={(next) => row.change({ country: next })} />
       </div>
-      <PercentField name={`${key}.rate`} label={t('tax.rate')} ppm={rate.rate_ppm} />
+      <PercentField {...control('rate')} label={t('tax.rate')} />
       {code('region')}
       <label class="field">
         {t('tax.rates.region_names')}
-        <input name={`${key}.region_names`} defaultValue={rate.region_names?.join(', ') ?? ''} />
+        <input {...control('region_names')} />
       </label>
       {code('postal_prefix')}
       <label class="field">
         {t('tax.rates.category')}
-        <select name={`${key}.category`} value={category} onChange={(event) => setCategory(event.currentTarget.value)}>
+        <select {...control('category')}>
           <option value="">{t('tax.rates.any')}</option>
           {[...names].map(([value, name]) => (
             <option key={value} value={value}>

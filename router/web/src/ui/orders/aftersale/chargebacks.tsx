@@ -1,12 +1,14 @@
 /** Each chargeback's reason and deadline, and the seller's statement for the bank. Buyers do not see them. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import type { OrderPage } from '../../../core/order';
 import { nameOf, t, when } from '../../../i18n';
 import { type ChargebackDetails, listChargebacks, saveChargebackStatement } from '../../../net/aftersale';
 import type { Hat as SessionRole } from '../../../net/session';
-import { useSingleAction } from '../../../state/action';
+import { useEditor } from '../../../state/editor';
 import { usePolling } from '../../../state/polling';
+import { textProps } from '../../kit/controls';
+import { EditorStatus } from '../../kit/editorstatus';
 import { ErrorLine } from '../../kit/states';
 import { toast } from '../../kit/toast';
 
@@ -23,7 +25,10 @@ export function Chargebacks({ order, session }: { order: OrderPage; session: Ses
           key={details.id}
           details={details}
           isSeller={order.role === 'seller'}
-          save={(text) => saveChargebackStatement(order, session, details.id, text).finally(reload)}
+          load={async () =>
+            (await listChargebacks(order, session).finally(reload)).find(({ id }) => id === details.id) ?? details
+          }
+          save={(shown, text) => saveChargebackStatement(order, session, shown, text).finally(reload)}
         />
       ))}
     </>
@@ -33,17 +38,23 @@ export function Chargebacks({ order, session }: { order: OrderPage; session: Ses
 interface ChargebackProps {
   details: ChargebackDetails;
   isSeller: boolean;
-  save: (text: string) => Promise<unknown>;
+  load: () => Promise<ChargebackDetails>;
+  save: (shown: ChargebackDetails, text: string) => Promise<unknown>;
 }
 
-function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
+const toDraft = ({ statement }: ChargebackDetails) => ({ statement });
+
+function Chargeback({ details, isSeller, load, save }: ChargebackProps): VNode {
   const { status, statement, evidence_due_ms: deadlineMs, statement_due_ms: submissionMs } = details;
-  const [draft, setDraft] = useState<string | undefined>(undefined);
-  const { isBusy, problem, run } = useSingleAction();
+  const editor = useEditor({ record: details, toDraft, load });
   const submit = (event: Event) => {
     event.preventDefault();
-    run(() => save((draft ?? statement).trim()).then(() => toast(t('ui.saved'))));
+    editor.save(
+      (shown) => save(shown, editor.draft.statement.trim()).then(load),
+      () => toast(t('ui.saved')),
+    );
   };
+  const error = editor.problem?.code === 'wrong_phase' ? t('bankCase.tooLate') : undefined;
   const canWrite = isSeller && submissionMs != null;
   return (
     <section class="panel stack" data-testid="bank-case" data-status={status}>
@@ -67,15 +78,11 @@ function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
         <form class="stack" onSubmit={submit}>
           <label class="field">
             {t('bankCase.statement')}
-            <textarea
-              rows={5}
-              maxLength={STATEMENT_MAX_CHARS}
-              value={draft ?? statement}
-              onInput={(event) => setDraft(event.currentTarget.value)}
-            />
+            <textarea rows={5} maxLength={STATEMENT_MAX_CHARS} {...textProps(editor, 'statement')} data-field="text" />
             <span class="hint">{t('bankCase.hint')}</span>
           </label>
-          <button type="submit" class="button" aria-disabled={isBusy}>
+          <EditorStatus editor={editor} labels={{ statement: t('bankCase.statement') }} error={error} />
+          <button type="submit" class="button" aria-disabled={editor.isBusy}>
             {t('bankCase.save')}
           </button>
         </form>
@@ -86,7 +93,7 @@ function Chargeback({ details, isSeller, save }: ChargebackProps): VNode {
           <p data-testid="bank-statement">{statement}</p>
         </div>
       )}
-      {problem?.code === 'wrong_phase' ? <ErrorLine text={t('bankCase.tooLate')} /> : <ErrorLine problem={problem} />}
+      {!canWrite && <ErrorLine problem={editor.problem} text={error} />}
     </section>
   );
 }

@@ -4,18 +4,32 @@ import { useState } from 'preact/hooks';
 import type { AfterSale, OrderRating } from '../../../core/aftersale';
 import { orderHref, orderKey, type OrderPage } from '../../../core/order';
 import { t, when } from '../../../i18n';
-import { listSellerRatings, rateOrder, removeRating } from '../../../net/aftersale';
+import { getAfterSale, listSellerRatings, rateOrder, removeRating } from '../../../net/aftersale';
 import { type Hat, isOperator } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
+import { useEditor } from '../../../state/editor';
+import { explainOutdated, type Facts } from '../../../state/outdated';
 import { usePolling } from '../../../state/polling';
 import { Star } from '../../icons';
-import { Confirm } from '../../kit/dialog';
-import { submitted } from '../../kit/forms';
+import { textProps } from '../../kit/controls';
+import { confirmAction } from '../../kit/dialog';
+import { EditorStatus } from '../../kit/editorstatus';
 import { ErrorLine } from '../../kit/states';
 import '../../../styles/aftersale.css';
 
 const STARS = [1, 2, 3, 4, 5];
 const RATINGS_POLL_MS = 60_000;
+
+interface Rated {
+  rating: OrderRating | null | undefined;
+}
+
+const toDraft = ({ rating }: Rated) => ({ stars: rating?.stars ?? 0, comment: rating?.comment ?? '' });
+
+const factsOf = ({ rating }: Rated): Facts => ({
+  [t('rating.title')]: rating && t('rating.stars', { n: rating.stars }),
+  [t('rating.comment')]: rating?.comment,
+});
 
 function RatingView({ rating }: { rating: OrderRating }): VNode {
   return (
@@ -43,8 +57,8 @@ export function RatingPanel({
   summary: AfterSale;
   reload: () => void;
 }): VNode | null {
-  const [mode, setMode] = useState<'view' | 'edit' | 'remove'>('view');
-  const { isBusy, problem, run } = useSingleAction();
+  const [isChanging, setChanging] = useState(false);
+  const { problem, run } = useSingleAction();
   const { rating, can_rate: canRate, changeable_until_ms: untilMs } = summary;
   if (!rating && !canRate)
     return summary.rating_removed ? (
@@ -52,73 +66,65 @@ export function RatingPanel({
         {t('rating.removed')}
       </p>
     ) : null;
-  const change = (request: () => Promise<unknown>) =>
-    run(async () => {
-      await request();
-      setMode('view');
-      reload();
-    });
-  const isEditing = canRate && (!rating || mode === 'edit');
+  const load = async () => ({ rating: (await getAfterSale(order, hat).finally(reload)).rating });
+  const remove = (): void =>
+    confirmAction({ title: t('rating.askRemove'), text: t('rating.warnRemove'), yes: t('rating.remove') }, () =>
+      run(() => removeRating(order, rating?.etag).then(reload, explainOutdated<Rated>({ rating }, load, factsOf))),
+    );
+  const finish = (): void => {
+    setChanging(false);
+    reload();
+  };
+  const isEditing = canRate && (!rating || isChanging);
   return (
     <section class="panel stack" data-testid="rating">
       <div class="panel-head">
         <h2>{t(isEditing ? 'rating.ask' : 'rating.title')}</h2>
         {canRate && !isEditing && (
-          <button type="button" class="button soft small" data-action="change_rating" onClick={() => setMode('edit')}>
+          <button type="button" class="button soft small" data-action="change_rating" onClick={() => setChanging(true)}>
             {t('rating.change')}
           </button>
         )}
         {order.role === 'operator' && (
-          <button
-            type="button"
-            class="button ghost-danger small"
-            data-action="remove_rating"
-            onClick={() => setMode('remove')}
-          >
+          <button type="button" class="button ghost-danger small" data-action="remove_rating" onClick={remove}>
             {t('rating.remove')}
           </button>
         )}
       </div>
       {isEditing ? (
         <RatingForm
-          rating={rating ?? undefined}
-          isBusy={isBusy}
-          onRate={(stars, comment) => change(() => rateOrder(order, hat, stars, comment))}
+          record={{ rating }}
+          load={load}
+          write={async (draft, shown) => ({
+            rating: await rateOrder(order, hat, draft, shown.rating ? shown.rating.etag : 'none'),
+          })}
+          onSaved={finish}
         />
       ) : (
         rating && <RatingView rating={rating} />
       )}
       {untilMs != null && <p class="hint">{t('rating.changeable', { when: when(untilMs) })}</p>}
       <ErrorLine problem={problem} />
-      {mode === 'remove' && (
-        <Confirm
-          title={t('rating.askRemove')}
-          text={t('rating.warnRemove')}
-          yes={t('rating.remove')}
-          danger
-          onYes={() => {
-            setMode('view');
-            change(() => removeRating(order));
-          }}
-          onNo={() => setMode('view')}
-        />
-      )}
     </section>
   );
 }
 
-function RatingForm({
-  rating,
-  isBusy,
-  onRate,
-}: {
-  rating: OrderRating | undefined;
-  isBusy: boolean;
-  onRate: (stars: number, comment: string) => void;
-}): VNode {
-  const [stars, setStars] = useState(rating?.stars ?? 0);
+interface RatingFormProps {
+  record: Rated;
+  load: () => Promise<Rated>;
+  write: (draft: ReturnType<typeof toDraft>, shown: Rated) => Promise<Rated>;
+  onSaved: () => void;
+}
+
+function RatingForm({ record, load, write, onSaved }: RatingFormProps): VNode {
+  const editor = useEditor({ record, toDraft, load });
+  const { stars, comment } = editor.draft;
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    editor.save((shown) => write({ stars, comment: comment.trim() }, shown), onSaved);
+  };
   return (
-    <form class="stack" onSubmit={(event) => onRate(stars, submitted(event)('comment'))}>
+    <form class="stack" onSubmit={submit}>
       <fieldset class="stars star-input">
         <legend class="quiet">{t('rating.title')}</legend>
         {STARS.map((star) => (
@@ -129,7 +135,7 @@ function RatingForm({
               value={star}
               aria-label={t('rating.stars', { n: star })}
               checked={star === stars}
-              onChange={() => setStars(star)}
+              onChange={() => editor.change({ stars: star })}
             />
             <Star />
           </label>
@@ -139,12 +145,16 @@ function RatingForm({
         <>
           <label class="field">
             {t('rating.comment')}
-            <textarea name="comment" rows={2} maxLength={500} defaultValue={rating?.comment ?? ''} />
+            <textarea {...textProps(editor, 'comment')} rows={2} maxLength={500} />
             <span class="hint">
               {t('rating.public')} {t('rating.counts')}
             </span>
           </label>
-          <button type="submit" class="button" aria-disabled={isBusy}>
+          <EditorStatus
+            editor={editor}
+            labels={{ stars: [t('rating.title'), (n) => t('rating.stars', { n })], comment: t('rating.comment') }}
+          />
+          <button type="submit" class="button" aria-disabled={editor.isBusy}>
             {t('rating.send')}
           </button>
         </>

@@ -143,6 +143,7 @@ function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: 
       <div class="order-composer">
         <textarea
           name="message"
+          data-field="text"
           rows={2}
           maxLength={MAX_MESSAGE_LENGTH}
           aria-label={label}

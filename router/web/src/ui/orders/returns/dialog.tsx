@@ -13,6 +13,7 @@ import { Dialog } from '../../kit/dialog';
 import { submitted } from '../../kit/forms';
 import { GuardedButton } from '../../kit/guarded';
 import { MoneyError } from '../../payments/refusal';
+import { actOnShown } from '../act';
 
 /** Some of the buyer's actions mean something else when they are repeated, or when staff take them. */
 export function wordingOf(
@@ -33,7 +34,9 @@ interface ReturnDialogProps {
   onClose: () => void;
 }
 
-export function ReturnDialog({ action, order, session, onDone, onClose }: ReturnDialogProps): VNode {
+export function ReturnDialog({ action, order: opened, session, onDone, onClose }: ReturnDialogProps): VNode {
+  // Polling goes on behind the dialog.
+  const [order, setOrder] = useState(opened);
   const offered = lotsFor(action, order);
   const [checked, setChecked] = useState(
     offered.map(({ auction }) => auction).filter((id) => id === order.auction || offered.length === 1),
@@ -50,7 +53,12 @@ export function ReturnDialog({ action, order, session, onDone, onClose }: Return
         ? { action, lots, carrier: value('carrier'), tracking_number: value('tracking') }
         : { action, lots };
     run(async () => {
-      onDone(await actOnOrder({ auction, offer: order.offer }, session, request));
+      const isShown = auction === order.auction;
+      onDone(
+        await (isShown
+          ? actOnShown(order, request, { session, onOutdated: setOrder })
+          : actOnOrder({ auction, offer: order.offer }, session, request)),
+      );
       onClose();
     });
   };
@@ -133,6 +141,7 @@ function TrackingFields({ order: { withdrawal, address } }: { order: OrderPage }
         {t('order.tracking')}
         <input
           name="tracking"
+          data-field="tracking_number"
           required
           maxLength={60}
           autocomplete="off"
