@@ -4,6 +4,7 @@ import { App, preloadPage } from './app';
 import { lang, loadLang, withStrings } from './i18n';
 import { reloadWhenBack } from './net/reload';
 import './state/theme';
+import { endCompositionOnSubmit } from './ui/kit/composition';
 import { guardUnsavedForms } from './ui/kit/dialog';
 import { keepTextTranslatable } from './ui/kit/translatable';
 import './styles/base.css';
@@ -12,6 +13,7 @@ import './styles/frame.css';
 const root = document.getElementById('app');
 keepTextTranslatable();
 guardUnsavedForms();
+endCompositionOnSubmit();
 preloadPage();
 const view = location.pathname.startsWith('/payments/')
   ? withStrings(import('./pages/paymentform'), 'orders', 'pages').then((page) => page.default)

@@ -6,6 +6,7 @@ import type Hls from 'hls.js/light';
 import type { HlsConfig, LoadPolicy } from 'hls.js/light';
 import { isFarBehind, judgeHls, refusalStatus } from '../core/livehls';
 import type { HlsStatus } from '../core/transport';
+import { autoplay } from './autoplay';
 import { origin } from './origins';
 import { sendPatiently } from './busy';
 
@@ -45,13 +46,6 @@ export class HlsPlayer {
   /** `baseUrl` is the edge's `hls_base_url`, which is empty without a CDN. */
   constructor(video: HTMLVideoElement, baseUrl: string, id: string) {
     this.#video = video;
-    video.addEventListener(
-      'loadedmetadata',
-      () => {
-        video.play().catch((error: Error) => (this.#isAutoplayRefused = error.name === 'NotAllowedError'));
-      },
-      { signal: this.#abort.signal },
-    );
     this.#load(`${baseUrl || origin()}/hls/${encodeURIComponent(id)}/index.m3u8`).catch(() => this.#fail('failed'));
   }
 
@@ -109,6 +103,11 @@ export class HlsPlayer {
     signal.throwIfAborted();
     if (this.#video.canPlayType('application/vnd.apple.mpegurl') === '') return this.#fail('unsupported');
     this.#video.src = url;
+    this.#play();
+  }
+
+  #play(): void {
+    autoplay(this.#video, this.#abort.signal, () => (this.#isAutoplayRefused = true));
   }
 
   async #attach(url: string): Promise<void> {
@@ -126,6 +125,7 @@ export class HlsPlayer {
     });
     hls.loadSource(url);
     hls.attachMedia(this.#video);
+    this.#play();
   }
 
   #catchUp(): void {

@@ -6,6 +6,7 @@
  * one file; a browser without that way for pages knows HLS itself.
  */
 import type { Receipt, Recording, RecordingList, Tape } from '../core/types';
+import { autoplay } from './autoplay';
 import { sendPatiently } from './busy';
 import { everywhere } from './origins';
 
@@ -69,12 +70,13 @@ function pieces(video: HTMLVideoElement, playlist: string, fail: () => void): ()
 
 /** Plays; gives back what ends it. `failed` is called once, if it can't be played. */
 function show(video: HTMLVideoElement, how: (fail: () => void) => (() => void) | undefined, failed: () => void): () => void {
-  let over = false;
+  const abort = new AbortController();
   const end = how(() => {
-    if (!over) failed();
+    if (!abort.signal.aborted) failed();
   });
+  autoplay(video, abort.signal);
   return () => {
-    over = true;
+    abort.abort();
     end?.();
     video.onerror = null;
     video.removeAttribute('src');

@@ -4,6 +4,7 @@ import type { Problem } from '../core/types';
 import { problemOf } from '../net/api';
 import { holdReload } from '../net/release';
 import { upload } from '../net/upload';
+import { guardUnload } from './unload';
 
 export interface Upload {
   id: number;
@@ -52,9 +53,4 @@ export function enqueueUploads(owner: string, files: readonly File[]): void {
 
 holdReload(() => uploads.peek().length > 0);
 
-const confirmUnload = (event: Event): void => event.preventDefault();
-effect(() => {
-  if (uploads.value.every((one) => one.problem)) return undefined;
-  addEventListener('beforeunload', confirmUnload);
-  return () => removeEventListener('beforeunload', confirmUnload);
-});
+effect(() => (uploads.value.every((one) => one.problem) ? undefined : guardUnload()));

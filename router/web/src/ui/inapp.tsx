@@ -10,7 +10,8 @@ export function InAppNotice(): VNode | null {
   // A toast would lie behind the sign-in dialog.
   const [isCopied, setCopied] = useState<boolean | undefined>(undefined);
   const app = inAppBrowser(navigator.userAgent, location.href);
-  if (!app) return null;
+  // The user agent of a Home Screen app may lack Safari's name, as that of a web view does.
+  if (!app || ('standalone' in navigator && navigator.standalone)) return null;
   return (
     <div class="banner in-app">
       <p>{t(app.exitUrl ? 'signin.inApp' : 'signin.inApp.manual')}</p>

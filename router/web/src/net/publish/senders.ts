@@ -27,7 +27,14 @@ export async function supportsTemporalLayers(): Promise<boolean> {
     const { mediaCapabilities } = navigator;
     const plain = await mediaCapabilities.encodingInfo({ type: 'webrtc', video });
     const layered = await mediaCapabilities.encodingInfo({ type: 'webrtc', video: { ...video, ...TEMPORAL_LAYERS } });
-    return layered.supported && (layered.powerEfficient || !plain.powerEfficient);
+    // WebKit ignores the mode, so it would support one that does not exist.
+    const ignoresMode = await mediaCapabilities
+      .encodingInfo({ type: 'webrtc', video: { ...video, scalabilityMode: 'L0T0' } })
+      .then(
+        ({ supported }) => supported,
+        () => false,
+      );
+    return !ignoresMode && layered.supported && (layered.powerEfficient || !plain.powerEfficient);
   } catch {
     return false;
   }

@@ -89,6 +89,7 @@ class FakeVideo extends EventTarget {
     return 'maybe';
   }
   removeAttribute(): void {}
+  async play(): Promise<void> {}
   load(): void {
     [this.loadedAt, this.frozenAt] = [undefined, undefined];
   }

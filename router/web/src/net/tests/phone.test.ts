@@ -72,10 +72,12 @@ it.each([
   ['software', 'software', true],
   ['hardware', 'software', false],
   ['software', 'none', false],
+  ['hardware', 'any mode', false],
 ])('with a %s encoder, and %s for temporal layers, uses them: %s', async (plain, layered, expected) => {
   stubCodecs();
   const encodingInfo = async ({ video }: MediaEncodingConfiguration) => {
-    const encoder = video?.scalabilityMode ? layered : plain;
+    const mode = layered === 'any mode' ? undefined : video?.scalabilityMode;
+    const encoder = mode === undefined ? plain : mode === 'L1T2' ? layered : 'none';
     return { supported: encoder !== 'none', powerEfficient: encoder === 'hardware' };
   };
   vi.stubGlobal('navigator', { mediaCapabilities: { encodingInfo } });

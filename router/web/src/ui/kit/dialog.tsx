@@ -4,6 +4,7 @@ import { type ComponentChildren, render, type VNode } from 'preact';
 import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { t } from '../../i18n';
 import { guardNavigation } from '../../state/navigation';
+import { guardUnload } from '../../state/unload';
 import { forgetEdits, hasUnsavedForm } from '../../state/unsaved';
 import { Announcer } from '../announce';
 import { Close } from '../icons';
@@ -131,5 +132,5 @@ export function confirmDiscard(leave: () => void, scope: Element = document.body
 /** Asks before a link, a tab, Back, a reload or closing the window drops unsaved input. */
 export function guardUnsavedForms(): void {
   guardNavigation(confirmDiscard, () => hasUnsavedForm());
-  addEventListener('beforeunload', (event) => hasUnsavedForm() && event.preventDefault());
+  guardUnload(hasUnsavedForm);
 }

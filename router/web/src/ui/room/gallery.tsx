@@ -107,7 +107,6 @@ function Film({ good, n }: { good: Good; n: number }) {
       data-testid="film"
       poster={largest(good)}
       controls
-      autoPlay
       playsInline
       aria-label={label(good, n)}
       width={good.shown?.w}

@@ -1,20 +1,10 @@
 /** Runs the HLS player. This is the entry of a chunk that only viewers without WebRTC video download. */
-import type { RefObject } from 'preact';
-import { useEffect, useLayoutEffect } from 'preact/hooks';
+import { useLayoutEffect } from 'preact/hooks';
 import type { Overflow } from '../../state/overflow';
 
 export { Overflow } from '../../state/overflow';
 
-interface HlsPlaybackProps {
-  isShown: boolean;
-  overflow: Overflow;
-  webrtc: RefObject<HTMLVideoElement | null>;
-  isMuted: boolean;
-  /** The browser refused to play sound without a tap. */
-  onMuted: () => void;
-}
-
-export function HlsPlayback({ overflow, webrtc, isShown, isMuted, onMuted }: HlsPlaybackProps): null {
+export function HlsPlayback({ overflow }: { overflow: Overflow }): null {
   const { element } = overflow;
   const attempt = overflow.attempt.value;
   // A layout effect, so that the player ends in the same frame in which its element is hidden.
@@ -22,19 +12,5 @@ export function HlsPlayback({ overflow, webrtc, isShown, isMuted, onMuted }: Hls
     () => (attempt !== undefined && element.current ? overflow.play(element.current) : undefined),
     [overflow, element, attempt],
   );
-  useEffect(() => {
-    const video = (isShown ? element : webrtc).current;
-    // Browsers pause a video that is unmuted without a tap, and muted video in a hidden tab.
-    const resume = (): void => {
-      if (!document.hidden) video?.play().catch((error: Error) => error.name === 'NotAllowedError' && onMuted());
-    };
-    resume();
-    video?.addEventListener('loadedmetadata', resume);
-    document.addEventListener('visibilitychange', resume);
-    return () => {
-      video?.removeEventListener('loadedmetadata', resume);
-      document.removeEventListener('visibilitychange', resume);
-    };
-  }, [element, webrtc, isShown, isMuted]);
   return null;
 }

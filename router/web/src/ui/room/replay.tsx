@@ -147,7 +147,7 @@ export function Player({ watched, title }: { watched: Watched; title: string }) 
   useEffect(() => (video.current ? play(video.current, tape, () => setFailed(true)) : undefined), [tape]);
   return (
     <div class="video player" data-testid="player" data-what={what} data-failed={failed}>
-      <video ref={video} controls autoPlay playsInline aria-label={t('replay.label', { title })} />
+      <video ref={video} controls playsInline aria-label={t('replay.label', { title })} />
       {failed && (
         <div class="veil">
           <p class="veil-status" role="status">

@@ -3,6 +3,7 @@ import type { ComponentChildren, RefObject, VNode } from 'preact';
 import { useEffect, useErrorBoundary, useMemo, useRef, useState } from 'preact/hooks';
 import { FIRST_FRAME_MS, stallFallbackMs } from '../../core/playback';
 import { t } from '../../i18n';
+import { keepPlaying } from '../../net/autoplay';
 import { DelayMeter } from '../../net/delay';
 import { onNetworkChange } from '../../net/network';
 import { holdWakeLock } from '../../net/wakelock';
@@ -118,6 +119,12 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
   const hasFrame = !isStopped && (hls ? hls.overflow.shape.value !== undefined : frames > 0 && !isSoundOnly);
   const isHlsShown = hls !== undefined && picture !== 'unsupported';
   const isHlsInUse = isHlsShown || lazy?.overflow.attempt.value !== undefined;
+  // A new session reuses the stream, and need not fire an event. If sound needs a tap, the video plays muted.
+  const hasMedia = webrtcPicture === 'playing' || webrtcPicture === 'audio' || webrtcPicture === 'limited';
+  useEffect(
+    () => keepPlaying((isHlsShown ? hlsVideo : video).current, () => setMuted(true)),
+    [isHlsShown, source, hasMedia, isMuted],
+  );
   const isWatching = !isStopped && !isPaused;
   useEffect(() => (isWatching ? holdWakeLock() : undefined), [isWatching]);
   useFrameAge(room, watcher, {
@@ -144,7 +151,6 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
       {!hasFrame && cover && <img class="video-backdrop" src={cover} alt="" />}
       <video
         ref={video}
-        autoPlay
         playsInline
         muted={isMuted || hls !== undefined}
         aria-label={label}
@@ -155,22 +161,13 @@ function LiveVideo({ room, title, stream, isBetweenLots = false, cover, children
         ref={hlsVideo}
         class="video-hls"
         hidden={!isHlsInUse}
-        autoPlay
         playsInline
         muted={isMuted || !isHlsShown}
         aria-label={label}
         aria-hidden={!isHlsShown}
         data-testid={isHlsInUse ? 'hls-video' : undefined}
       />
-      {lazy && (
-        <lazy.HlsPlayback
-          overflow={lazy.overflow}
-          webrtc={video}
-          isShown={isHlsShown}
-          isMuted={isMuted}
-          onMuted={() => setMuted(true)}
-        />
-      )}
+      {lazy && <lazy.HlsPlayback overflow={lazy.overflow} />}
       {isPaused && (
         <button type="button" class="veil" data-testid="video-resume" onClick={play}>
           <span class="veil-status">

@@ -10,6 +10,7 @@ import { useImmersive, useTitle } from '../../state/chrome';
 import { guardNavigation } from '../../state/navigation';
 import { closeSheet, openSheet, sheetValue } from '../../state/sheets';
 import type { ShowRoom } from '../../state/show';
+import { guardUnload } from '../../state/unload';
 import { Chat } from '../chat';
 import { Back, Eye, List } from '../icons';
 import { Confirm, Sheet } from '../kit/dialog';
@@ -24,12 +25,11 @@ const WIDE = '(min-width: 1100px)';
 function LeaveWarning(): VNode | null {
   const [leave, setLeave] = useState<{ proceed: () => void } | undefined>(undefined);
   useEffect(() => {
-    const confirmUnload = (event: Event) => event.preventDefault();
     const removeGuard = guardNavigation((proceed) => setLeave({ proceed }));
-    addEventListener('beforeunload', confirmUnload);
+    const removeUnloadGuard = guardUnload();
     return () => {
       removeGuard();
-      removeEventListener('beforeunload', confirmUnload);
+      removeUnloadGuard();
     };
   }, []);
   if (!leave) return null;
