@@ -36,6 +36,7 @@ export interface EncoderStatus {
   codec_unfit_for_hls: boolean;
   /** A bit mask, with bit 0 for the lowest layer. */
   unwatched_layers: number;
+  has_stopped_keys?: boolean;
 }
 
 const POLL_MS = 2_000;

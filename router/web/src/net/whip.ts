@@ -9,6 +9,7 @@ import { captureTrack, type DeviceChoice, isMissingDevice, openCamera, type Trac
 import { pauseLayers, pollEncoder } from './encoder';
 import { finalRefusal, MediaSession } from './mediasession';
 import { elsewhere } from './origins';
+import { Broadcast, controlStream } from './publish/broadcast';
 import { isInterrupted, watchDevices } from './publish/devices';
 import { monitorSession, type PublishHealth } from './publish/monitor';
 import { addSenders, sendTracks, supportsTemporalLayers } from './publish/senders';
@@ -42,7 +43,9 @@ export class Broadcaster {
   /** A device that has stopped working: the camera, if both have. */
   readonly faultyDevice = signal<TrackKind | undefined>(undefined);
   #auction: string;
-  #path: string;
+  #broadcast: Broadcast;
+  /** A request to stop the stream, which must not overtake the next broadcast. */
+  #stopping: Promise<unknown> | undefined;
   /** The session whose statistics and encoder status are being polled. */
   #polling: { session: MediaSession; stop: () => void } | undefined;
   #isSwitching = false;
@@ -63,7 +66,7 @@ export class Broadcaster {
 
   constructor(auction: string) {
     this.#auction = auction;
-    this.#path = `/whip/${encodeURIComponent(auction)}`;
+    this.#broadcast = new Broadcast(auction);
     window.addEventListener('pagehide', this.stop);
   }
 
@@ -76,6 +79,10 @@ export class Broadcaster {
   async start(source: Source, title: string): Promise<void> {
     const isPreviewing = this.onAir.value === 'preview' && this.source === source;
     if (!isPreviewing && !(await this.open(source, title))) return;
+    const turn = this.#turn;
+    await this.#stopping;
+    if (turn !== this.#turn) return;
+    this.#broadcast = new Broadcast(this.#auction);
     this.#failures = 0;
     this.#releaseWakeLock ??= holdWakeLock();
     this.#connect();
@@ -183,6 +190,14 @@ export class Broadcaster {
     if (this.onAir.value !== 'refused') this.onAir.value = 'off';
   };
 
+  /** Also stops the video of another tab, device or encoder. Rejects if no edge has confirmed that. */
+  stopEverywhere(): Promise<void> {
+    this.stop();
+    const stopped = controlStream(this.#auction, 'stop');
+    this.#stopping = stopped.catch(() => undefined);
+    return stopped;
+  }
+
   end(): void {
     window.removeEventListener('pagehide', this.stop);
     this.stop();
@@ -245,7 +260,7 @@ export class Broadcaster {
   }
 
   #make(media: MediaStream): MediaSession {
-    const session = new MediaSession(this.#path, 'seller');
+    const session = new MediaSession(this.#broadcast.nextOfferPath(), 'seller');
     addSenders(session.pc, media, this.#hasTemporalLayers);
     session.onblocked = () => {
       if (session === this.#session) this.#again();

@@ -2,11 +2,13 @@
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { reason, t } from '../../i18n';
+import { problemOf } from '../../net/api';
+import { keepPlaying } from '../../net/autoplay';
 import { type DeviceChoice, otherCamera, type TrackKind } from '../../net/capture';
 import { holdReload } from '../../net/release';
 import { Broadcaster, canShareScreen, type OnAir, type Source } from '../../net/whip';
 import { Camera, Card, Flip, Mic, Screen, Sliders } from '../icons';
-import { Sheet } from '../kit/dialog';
+import { confirmAction, Sheet } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { toast } from '../kit/toast';
 import { Encoder, EncoderWarnings } from './encoder';
@@ -55,6 +57,25 @@ async function switchDevice(broadcaster: Broadcaster, kind: TrackKind, choice: D
   if (!(await broadcaster.switchDevice(kind, choice))) toast(t('studio.device.failed'));
 }
 
+async function stopEverywhere(broadcaster: Broadcaster): Promise<void> {
+  const wasPublishing = isPublishing(broadcaster.onAir.peek());
+  try {
+    await broadcaster.stopEverywhere();
+  } catch (caught) {
+    // An edge of the previous release lacks the endpoint, but has ended this page's own session.
+    if (!wasPublishing || problemOf(caught).code !== 'no_such_path') toast(t('studio.stop.failed'));
+  }
+}
+
+/** Closing a preview leaves the stream alone. */
+function stopVideo(broadcaster: Broadcaster): void {
+  const state = broadcaster.onAir.peek();
+  const stop = () => void stopEverywhere(broadcaster);
+  if (isPublishing(state)) stop();
+  else if (state === 'preview' || state === 'preparing') broadcaster.stop();
+  else confirmAction({ title: t('studio.stop.title'), text: t('studio.stop.text'), yes: t('studio.offAir') }, stop);
+}
+
 interface CameraProps {
   id: string;
   title: string;
@@ -76,6 +97,7 @@ export function CameraStage(props: CameraProps): VNode {
   const devices = useDevices(stream);
   useEffect(() => {
     if (video.current) video.current.srcObject = stream ?? null;
+    return stream && keepPlaying(video.current);
   }, [stream]);
   const state = broadcaster.onAir.value;
   const isSending = isPublishing(state) || state === 'preparing';
@@ -85,7 +107,7 @@ export function CameraStage(props: CameraProps): VNode {
   const isAudioOnly = state === 'noFrames' && hasAudio && !broadcaster.isMuted.value && !isPrivate && !isOver;
   return (
     <section class="camera preview" data-theme="dark" aria-label={t('studio.air')} data-testid="air" data-air={state}>
-      <video ref={video} autoPlay playsInline muted aria-label={t('studio.air')} />
+      <video ref={video} playsInline muted aria-label={t('studio.air')} />
       <div class="camera-notes">
         <StreamStatus
           broadcaster={broadcaster}
@@ -132,13 +154,13 @@ export function CameraStage(props: CameraProps): VNode {
             <Sliders />
           </button>
         )}
-        {(isSending || stream) && (
+        {(isSending || stream || isExternal) && (
           <GuardedButton
             class="icon-button glass"
             aria-label={t('studio.offAir')}
             title={t('studio.offAir')}
             data-testid="stop-video"
-            onClick={broadcaster.stop}
+            onClick={() => stopVideo(broadcaster)}
           >
             <span class="stop-mark" />
           </GuardedButton>
@@ -162,6 +184,9 @@ export function CameraStage(props: CameraProps): VNode {
 
 type StatusProps = Pick<CameraProps, 'broadcaster' | 'hasStream' | 'isPrivate' | 'isOver'> & { isExternal: boolean };
 
+const refusalText = (code: string | undefined): string =>
+  code === 'replaced' ? t('studio.air.replaced') : t('studio.air.refused', { why: reason(code) });
+
 function StreamStatus({ broadcaster, hasStream, isExternal, isPrivate, isOver }: StatusProps): VNode {
   // Frames that leave may not arrive, so the server must confirm the stream.
   const isUnconfirmed = broadcaster.onAir.value === 'live' && !hasStream && !isPrivate && !isOver;
@@ -172,7 +197,7 @@ function StreamStatus({ broadcaster, hasStream, isExternal, isPrivate, isOver }:
   const isLive = state === 'live' || (isExternal && !hasFailed);
   const text =
     state === 'refused'
-      ? t('studio.air.refused', { why: reason(broadcaster.code.value) })
+      ? refusalText(broadcaster.code.value)
       : isLive
         ? t(isPrivate ? 'studio.air.rehearsal' : 'studio.air.live')
         : t(`studio.air.${state}`);

@@ -5,6 +5,9 @@ import { reason, t } from '../../i18n';
 import { call, Refused } from '../../net/api';
 import { ENCODER_PROBLEMS, ENCODER_WARNINGS, type EncoderStatus, pollEncoder } from '../../net/encoder';
 import { origin } from '../../net/origins';
+import { controlStream } from '../../net/publish/broadcast';
+import { useSingleAction } from '../../state/action';
+import { ErrorLine } from '../kit/states';
 
 /** The RTMP and SRT fields are present only if the operator runs a gateway. `srt_url` contains the key. */
 interface StreamKey {
@@ -46,7 +49,26 @@ export function EncoderWarnings({ id }: { id: string }) {
           {t(`studio.warning.${warning}`)}
         </p>
       ))}
+      {status?.has_stopped_keys && <StoppedEncoder id={id} />}
     </>
+  );
+}
+
+function StoppedEncoder({ id }: { id: string }) {
+  const { isBusy, problem, run } = useSingleAction();
+  return (
+    <div class="camera-note" role="status" data-testid="stopped-encoder">
+      <p>{t('studio.encoder.stopped')}</p>
+      <button
+        type="button"
+        class="button small soft"
+        aria-disabled={isBusy}
+        onClick={() => run(() => controlStream(id, 'allow-keys'))}
+      >
+        {t('studio.encoder.allow')}
+      </button>
+      <ErrorLine problem={problem} />
+    </div>
   );
 }
 
