@@ -395,7 +395,13 @@ impl Host {
     pub async fn standing(&self, shard: ShardId, auction: &AuctionId, bidder: &Id) -> Result<Standing, ReadError> {
         let local = self.inner.replica(shard).ok_or(ReadError::NoLocalReplica)?;
         read_barrier(&local.group).await?;
-        Ok(local.group.replica.state.read().shard.standing(auction, bidder))
+        let replica = &local.group.replica;
+        let mut standing = replica.state.read().shard.standing(auction, bidder);
+        if standing == Standing::default() {
+            // An unreadable record must not fail a bidder's query. The seller's edge notices the missing reserve.
+            standing.reserve = replica.cold_reserve(auction, bidder).await.ok().flatten();
+        }
+        Ok(standing)
     }
 
     /// An auction's bidders after version `after`, from the leader's state and without a quorum read.

@@ -13,7 +13,9 @@ use crate::{
     },
     types::Payload,
 };
-use auction::{AuctionId, AuctionView, Command, Event, FinalizedAuction, Id, Phase, Reason, Shard, ShardTime, Verdict};
+use auction::{
+    AuctionId, AuctionView, Command, Event, FinalizedAuction, Id, Money, Phase, Reason, Shard, ShardTime, Verdict,
+};
 use marketplace::order::Order;
 use std::{io, sync::Arc};
 
@@ -205,6 +207,20 @@ impl AppliedReplica {
             AuctionLocation::Cold(number) => self.cold_view(number).await.ok(),
             AuctionLocation::Lost | AuctionLocation::Absent => None,
         }
+    }
+
+    /// The reserve of a cold auction that was cancelled, which no view reveals. `None` unless `user` is its seller.
+    pub(crate) async fn cold_reserve(&self, auction: &AuctionId, user: &Id) -> Result<Option<Money>, ReadError> {
+        let in_memory = |state: &ReplicatedState| state.shard.is_in_memory(auction).then_some(());
+        let AuctionLocation::Cold(number) = self.locate(auction, in_memory).await? else {
+            return Ok(None);
+        };
+        let view = self.cold_view(number).await?;
+        let is_hidden = view.reserve_met.is_some() && view.definition.terms.reserve.is_none();
+        if !is_hidden || view.definition.seller != *user {
+            return Ok(None);
+        }
+        Ok(self.load_cold(number).await?.reserve_for(user))
     }
 
     async fn cold_view(&self, number: u64) -> Result<AuctionView, ReadError> {

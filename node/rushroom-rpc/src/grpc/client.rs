@@ -347,6 +347,7 @@ impl PeerClient {
             has_bid: reply.has_bid,
             max_bid: reply.max_bid,
             pre_bid: reply.pre_bid,
+            reserve: reply.reserve,
         })
     }
 

@@ -263,6 +263,7 @@ impl Shards for ShardsService {
             has_bid: standing.has_bid,
             max_bid: standing.max_bid,
             pre_bid: standing.pre_bid,
+            reserve: standing.reserve,
         }))
     }
 

@@ -91,6 +91,12 @@ impl FinalizedAuction {
         &self.auction.definition.seller
     }
 
+    /// The reserve, if `user` is the seller.
+    #[must_use]
+    pub fn reserve_for(&self, user: &crate::Id) -> Option<crate::Money> {
+        self.auction.reserve_for(user)
+    }
+
     /// The detail view.
     #[must_use]
     pub fn view(&self) -> AuctionView {

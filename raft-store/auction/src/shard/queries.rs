@@ -15,7 +15,7 @@ use crate::{
 };
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
-/// What only a bidder may know about their own position in an auction.
+/// What only a bidder or the seller may know about their own position in an auction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     /// The auction's version.
@@ -26,6 +26,8 @@ pub struct Standing {
     pub max_bid: Option<crate::Money>,
     /// The maximum of the bidder's pre-bid, until the auction opens.
     pub pre_bid: Option<crate::Money>,
+    /// The reserve, for the seller alone.
+    pub reserve: Option<crate::Money>,
 }
 
 impl Standing {
@@ -223,6 +225,7 @@ impl Shard {
             has_bid: leads || (pre_bid.is_some() && auction.is_open()) || recent.any(is_own_bid),
             max_bid: (leads && auction.leader_maximum > auction.price).then_some(auction.leader_maximum),
             pre_bid: pre_bid.filter(|_| !auction.is_open()),
+            reserve: auction.reserve_for(bidder),
         }
     }
 

@@ -385,6 +385,16 @@ impl Auction {
         matches!(self.phase, Phase::Closed(Outcome::Sold | Outcome::Unsold))
     }
 
+    /// The reserve, if `user` is the seller.
+    pub(crate) fn reserve_for(&self, user: &Id) -> Option<Money> {
+        let reserve = self
+            .definition
+            .terms
+            .reserve
+            .filter(|_| *user == self.definition.seller);
+        reserve.map(|reserve| reserve.amount)
+    }
+
     /// Whether a bidder leads, or led until a close without a sale.
     fn has_valid_bid(&self) -> bool {
         self.leader_maximum > 0

@@ -13,10 +13,11 @@
 //! over, so the takeover discards the pre-bids first. A job usually has by then, to notify the bidders (`pre_bids`).
 //!
 //! The claim also repeats the lot's `media_of`. A takeover preserves it, so a copy keeps its photos in the next show.
+//! It also preserves the number with which the lot left its previous show, in case the addition then fails.
 
 use super::{
-    model::{Lot, Show},
-    store::{ONLY, StoredShow, find, get, modify, replace},
+    model::{Lot, LotTag, Show},
+    store::{ONLY, StoredShow, find, former_tag, get, modify, replace},
 };
 use auction::{Action, AuctionId, AuctionView, Command, Id, Phase, Reason};
 use commerce_core::{
@@ -55,6 +56,9 @@ struct LotClaim {
     /// The auction whose item media this one shares.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     media_of: Option<String>,
+    /// The number that the lot had before this claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    tag: Option<LotTag>,
 }
 
 impl RecordKind for LotClaim {
@@ -86,6 +90,8 @@ pub struct ClaimedDraft {
     read_at_ms: u64,
     /// The `media_of` of the next claim.
     media_of: Option<String>,
+    /// The number that it had in its previous show.
+    tag: Option<LotTag>,
 }
 
 impl ClaimedDraft {
@@ -100,6 +106,12 @@ impl ClaimedDraft {
 
     fn copy_media_link(&mut self, show: &Show) {
         self.media_of = show.lot(&self.view.id).and_then(|lot| lot.media_of.clone());
+    }
+
+    fn keep_tag(&self, show: &mut Show) {
+        if let Some(tag) = &self.tag {
+            show.keep_tag(&self.view.id, tag);
+        }
     }
 
     fn check_is_draft(&self) -> Result<()> {
@@ -129,12 +141,22 @@ pub async fn read_draft(cx: &Context, auction: &AuctionId) -> Result<ClaimedDraf
     let (view, claim) = tokio::try_join!(view, cx.records.get::<LotClaim>(auction, ONLY))?;
     let view = view.ok_or_else(|| Error::rejected(Reason::NotFound))?;
     let media_of = claim.as_ref().and_then(|claim| claim.value.media_of.clone());
+    let tag = previous_tag(cx, auction, claim.as_ref()).await?;
     Ok(ClaimedDraft {
         view,
         claim,
         read_at_ms,
         media_of,
+        tag,
     })
+}
+
+async fn previous_tag(cx: &Context, lot: &AuctionId, claim: Option<&Stored<LotClaim>>) -> Result<Option<LotTag>> {
+    let Some(claim) = claim else {
+        return Ok(None);
+    };
+    let former = former_tag(cx, &claim.value.show, lot).await?;
+    Ok(former.or_else(|| claim.value.tag.clone()))
 }
 
 /// Claims a draft for a show, and applies `add`, which must insert it. Does nothing if the show already has the lot.
@@ -152,6 +174,7 @@ pub async fn add_lot(
         }
         draft.check_is_draft()?;
         add(&mut stored.value)?;
+        draft.keep_tag(&mut stored.value);
         draft.check_not_starting()?;
         draft.copy_media_link(&stored.value);
         if claim(cx, &draft, id.as_id(), None).await? && replace(cx, &mut stored).await? {
@@ -187,6 +210,7 @@ pub async fn add_lots(
             draft.check_is_draft()?;
             draft.check_not_starting()?;
             draft.copy_media_link(&stored.value);
+            draft.keep_tag(&mut stored.value);
         }
         if claim_all(cx, &drafts, id.as_id()).await? && replace(cx, &mut stored).await? {
             return Ok(stored.value);
@@ -236,7 +260,8 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         if other.value.lot(lot).is_some() {
             return Err(ShowRefusal::InShow(other.value.id).into());
         }
-        if !replace(cx, &mut other).await? {
+        // The lot may have left that show after the draft was read.
+        if previous_tag(cx, lot, old).await? != draft.tag || !replace(cx, &mut other).await? {
             return Ok(false);
         }
     }
@@ -253,6 +278,7 @@ async fn claim(cx: &Context, draft: &ClaimedDraft, owner: &Id, starting_until_ms
         nonce: cx.ports.cluster.random_up_to(u32::MAX.into()) as u32,
         starting_until_ms,
         media_of: draft.media_of.clone(),
+        tag: draft.tag.clone(),
     };
     cx.records
         .put_if(lot, ONLY, &claim, old.map_or(0, |old| old.version))

@@ -16,6 +16,7 @@ pub mod new_id;
 pub mod ports;
 mod pre_bids;
 pub mod queries;
+pub mod reserves;
 mod routes;
 pub mod shared_media;
 pub mod show_rules;

@@ -25,12 +25,13 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes that read and run an auction.
 fn auction_routes() -> Routes {
-    use crate::{bidders, commands, pre_bids, queries};
+    use crate::{bidders, commands, pre_bids, queries, reserves};
     mount(vec![
         routes!(queries::list),
         routes!(queries::get),
         routes!(queries::events),
         routes!(queries::export),
+        routes!(reserves::get),
         routes!(commands::create),
         routes!(commands::edit),
         routes!(commands::delete),

@@ -30,7 +30,7 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes for shows and their lots.
 fn show_routes() -> Routes {
-    use crate::shows::{batches, handlers, lot_details, lots, pre_bids, removals, schedule, stage};
+    use crate::shows::{batches, handlers, lot_details, lots, pre_bids, removals, reserves, schedule, stage};
     mount(vec![
         routes!(handlers::list),
         routes!(handlers::create),
@@ -54,6 +54,7 @@ fn show_routes() -> Routes {
         routes!(lots::requeue),
         routes!(lots::relist),
         routes!(removals::remove),
+        routes!(reserves::list),
         routes!(pre_bids::counts),
         routes!(pre_bids::own),
         routes!(stage::create_stream_key),

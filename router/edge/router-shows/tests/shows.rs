@@ -6,6 +6,8 @@ mod pre_bids;
 mod preparing;
 mod queue;
 mod rehearsals;
+mod reserves;
+mod stale;
 
 use auction::{Action, ApprovalStatus, Id, Phase, Reply, Rights};
 use futures_util::future::join_all;

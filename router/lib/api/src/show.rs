@@ -41,6 +41,12 @@ pub struct Show {
     pub id: String,
     /// Orders the versions of a show. It never decreases.
     pub version: u64,
+    /// The `If-Match` for an edit of the show's details.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub etag: Option<String>,
+    /// The `If-Match` for a change of the queue's order or of a label.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue_etag: Option<String>,
     /// The seller's user id.
     pub seller: String,
     /// Absent for a guest, whose id contains the name.

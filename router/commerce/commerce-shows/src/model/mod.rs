@@ -10,6 +10,7 @@
 
 mod numbers;
 
+pub(crate) use numbers::LotTag;
 pub use numbers::parse_label;
 
 use crate::timing::{HOUR_MS, Occurrence};
@@ -17,6 +18,7 @@ use api::{BidderLevel, LotStatus, ShowPhase, StreamLocation};
 use auction::{AuctionId, AuctionView, Definition, Id, Outcome, Phase};
 use commerce_types::{
     error::{Error, Result, ShowRefusal},
+    etag::Etag,
     ids::ShowId,
 };
 use serde::{Deserialize, Serialize};
@@ -245,6 +247,19 @@ impl Show {
             (Some(_), None) => ShowPhase::Live,
             (None, None) => ShowPhase::Upcoming,
         }
+    }
+
+    /// The version of the details. Lots and streams do not change it.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(&self.details)
+    }
+
+    /// The version of the waiting lots' order and labels.
+    #[must_use]
+    pub fn queue_etag(&self) -> Etag {
+        let waiting = self.lots.iter().filter(|lot| lot.is_waiting());
+        Etag::of(&Vec::from_iter(waiting.map(|lot| (&lot.auction, &lot.label))))
     }
 
     /// Finds a lot by its auction.
@@ -559,6 +574,29 @@ mod tests {
         assert!(show.set_waiting(&id("b"), LotStatus::Queued).is_err());
         show.end(3);
         assert_eq!(order(&show), ["b"]);
+    }
+
+    #[test]
+    fn a_moved_lot_keeps_its_tag_or_adds_a_suffix_to_it() {
+        let mut show = show(&["a", "b"]);
+        show.number_lots();
+        show.set_label(&id("b"), Some("Twelve-chars".into())).unwrap();
+        let label = |text: &str| LotTag::Label(text.into());
+        for (auction, tag, shown) in [
+            ("c", LotTag::Number(7), "7"),
+            ("d", LotTag::Number(1), "1-2"),
+            ("e", LotTag::Number(1), "1-3"),
+            ("f", LotTag::Number(2), "2"),
+            ("g", label("4a"), "4a"),
+            ("h", label("twelve-CHARS"), "twelve-CHA-2"),
+        ] {
+            show.add(lot(auction, "Cup"), None).unwrap();
+            show.keep_tag(&id(auction), &tag);
+            show.number_lots();
+            assert_eq!(show.lot(&id(auction)).unwrap().shown_number().unwrap(), shown);
+        }
+        let numbers: BTreeSet<_> = show.lots.iter().map(|lot| lot.number).collect();
+        assert_eq!(numbers.len(), show.lots.len());
     }
 
     #[test]

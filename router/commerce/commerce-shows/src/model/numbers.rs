@@ -5,6 +5,7 @@
 use super::{Lot, Show, already_started};
 use auction::AuctionId;
 use commerce_types::error::{Error, Result, ShowRefusal};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 const LABEL_CHARS_MAX: usize = 12;
@@ -24,7 +25,26 @@ pub fn parse_label(text: &str) -> Result<String> {
     Ok(label.into())
 }
 
+/// What is written on an item, which it keeps in its next show.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum LotTag {
+    Number(u32),
+    Label(String),
+}
+
+fn with_suffix(text: &str, count: u32) -> String {
+    let suffix = format!("-{count}");
+    let stem: String = text.chars().take(LABEL_CHARS_MAX - suffix.len()).collect();
+    stem + &suffix
+}
+
 impl Lot {
+    pub(crate) fn tag(&self) -> Option<LotTag> {
+        let number = self.number.map(LotTag::Number);
+        self.label.clone().map(LotTag::Label).or(number)
+    }
+
     /// The label, or else the number.
     #[must_use]
     pub fn shown_number(&self) -> Option<String> {
@@ -44,6 +64,24 @@ impl Show {
                 number += 1;
             }
             lot.number = Some(number);
+        }
+    }
+
+    /// Gives a new lot the tag that it had in its previous show, unless it has a label. If another item is called the
+    /// same, `4` becomes `4-2`, which still leads to the item. A fresh number could be the tag of a third one.
+    pub(crate) fn keep_tag(&mut self, auction: &AuctionId, tag: &LotTag) {
+        let (number, text) = match tag {
+            LotTag::Number(number) => (Some(*number), number.to_string()),
+            LotTag::Label(label) => (None, label.clone()),
+        };
+        let (mut shown, mut count) = (text.clone(), 1);
+        while self.count_items_called(&shown) > 0 {
+            count += 1;
+            shown = with_suffix(&text, count);
+        }
+        let number = number.filter(|_| count == 1 && self.lots.iter().all(|lot| lot.number != number));
+        if let Some(lot) = self.lot_mut(auction).ok().filter(|lot| lot.tag().is_none()) {
+            (lot.number, lot.label) = (number, number.is_none().then_some(shown));
         }
     }
 

@@ -5,10 +5,12 @@
 //! next write moves them out.
 
 mod chain;
+mod former;
 mod read;
 #[cfg(test)]
 mod tests;
 
+pub(super) use former::former_tag;
 pub use read::find;
 
 pub use commerce_types::error::no_such_show;
@@ -35,6 +37,7 @@ pub(super) const ONLY: &str = "show";
 
 pub(super) fn register(registry: &mut Registry) {
     registry.kind::<ShowRecord>().kind::<LotRecord>();
+    registry.kind::<former::FormerNumber>();
     registry.kind::<ActiveShow>().kind::<SellerShow>();
 }
 
@@ -197,7 +200,11 @@ pub(super) async fn replace(cx: &Context, stored: &mut StoredShow) -> Result<boo
     };
     show.lots = lots;
     writes.push(put_at(ONLY, &header, stored.version)?);
-    if show.lots.len() < stored.lot_count || show.ended_at_ms.is_some() {
+    let has_lost_lots = show.lots.len() < stored.lot_count;
+    if has_lost_lots && !show.id.is_rehearsal() && cx.has_release_formats() {
+        writes.extend(former::record_departures(&old.lots(), &show.lots)?);
+    }
+    if has_lost_lots || show.ended_at_ms.is_some() {
         let sweep = job_name(SweepPreBids::QUEUE, SweepPreBids::NAME, "");
         writes.push(write(JOB_KIND, &sweep, None, Change::Put(job_value(0, &[]))));
     }

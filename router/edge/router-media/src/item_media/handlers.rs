@@ -17,12 +17,13 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use commerce_shows::media_source;
+use commerce_types::etag::Etag;
 use marketplace::item_media::{ItemMedia, JobStatus, MediaAction};
 use router_auth::{AuthUser, Caller, visibility::read_visible};
 use router_core::{
     dto::MediaBody,
     http::{
-        AuctionPath, Json,
+        AuctionPath, IfMatch, Json,
         etag::etag_matches,
         problem::{EdgeCode, Problem, Problems},
         range::{RangeRequest, file_response, range_not_satisfiable, requested_range, with_cache_headers},
@@ -45,22 +46,33 @@ const FALLBACK_CACHE: &str = "public, max-age=3600";
 pub(crate) struct Gallery {
     /// In display order.
     items: Vec<MediaBody>,
+    /// The seller's `If-Match` for a new order.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etag: Option<String>,
     /// When its seller lists a copy of a lot that has no `items`, those of its original.
     #[serde(skip_serializing_if = "Option::is_none")]
     original_items: Option<Vec<MediaBody>>,
+}
+
+fn order_etag<'a>(ids: impl Iterator<Item = &'a str>) -> Etag {
+    Etag::of(&Vec::from_iter(ids))
 }
 
 impl Gallery {
     fn of(items: Vec<MediaBody>) -> axum::Json<Gallery> {
         axum::Json(Gallery {
             items,
+            etag: None,
             original_items: None,
         })
     }
 
     /// The seller's view, which includes what is not ready.
     fn own(state: &ItemMediaState, auction: &Id, media: &[ItemMedia]) -> axum::Json<Gallery> {
-        Gallery::of(gallery::bodies(state, auction, media, true))
+        let mut own = Gallery::of(gallery::bodies(state, auction, media, true));
+        let etag = order_etag(own.items.iter().map(|item| item.id.as_str()));
+        own.etag = (!own.items.is_empty()).then(|| etag.into());
+        own
     }
 }
 
@@ -103,18 +115,27 @@ pub(crate) struct ReorderRequest {
 }
 
 /// Reorder an item's images and videos. For the seller.
+///
+/// `If-Match` takes the list's `etag`. It is checked just before the change, so two simultaneous requests can both pass.
 #[utoipa::path(put, path = "/api/v1/auctions/{id}/media", tag = "item_media",
-    params(("id" = String, Path)), request_body = ReorderRequest,
-    responses((status = 200, body = Gallery), Problems<401, 403, 404, 422>))]
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)), request_body = ReorderRequest,
+    responses((status = 200, body = Gallery), Problems<401, 403, 404, 412, 422>))]
 pub(crate) async fn arrange(
     State(state): State<Arc<ItemMediaState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(order): Json<ReorderRequest>,
 ) -> Result<axum::Json<Gallery>, Problem> {
     state.limits.check_command(&user)?;
     if order.ids.len() > marketplace::item_media::MEDIA_PER_ITEM_MAX {
         return Err(Problem::reason(Reason::Invalid).with_field("ids", "at most 24"));
+    }
+    if precondition.is_set() && gallery::authorize(&state, &auction, Some(&user)).await? == user.id {
+        let current = worker::read_gallery(&state, &auction).await?;
+        let listed = current.iter().filter(|media| media.status != JobStatus::Deleted);
+        let before = order_etag(listed.map(|media| media.id.as_str()));
+        precondition.check_change(&before, &order_etag(order.ids.iter().map(String::as_str)))?;
     }
     // Malformed ids are ignored like unknown ones.
     let ids = order.ids.iter().filter_map(|id| Id::parse(id)).collect();

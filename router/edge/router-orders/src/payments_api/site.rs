@@ -5,7 +5,7 @@ use axum::extract::State;
 use commerce::ports::Charges;
 use router_core::http::problem::Problem;
 use serde::Serialize;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use utoipa::ToSchema;
 
 /// `direct`: buyers pay sellers themselves. `fake`: payments are pretended. The others are card processors.
@@ -37,6 +37,13 @@ pub(crate) enum PayoutMethod {
     BankFile,
 }
 
+/// The prices that the card processor can charge in one currency, in minor units.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PriceLimits {
+    minimum: u64,
+    maximum: u64,
+}
+
 /// How this site takes payments.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PaymentSettings {
@@ -60,6 +67,10 @@ pub(crate) struct PaymentSettings {
     /// or shipping fee above its largest.
     #[serde(skip_serializing_if = "Option::is_none")]
     currencies: Option<Vec<String>>,
+    /// Those limits for each of the `currencies`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(required = false)]
+    price_limits: BTreeMap<String, PriceLimits>,
     /// The countries in which sellers can have a payout account, as ISO 3166-1 alpha-2 codes, if they are known.
     #[serde(skip_serializing_if = "Option::is_none")]
     payout_countries: Option<Vec<String>>,
@@ -77,6 +88,10 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum:
     let commission_bps = commerce::site::commission_bps(cx, u64::MAX).await?;
     let limits = payments.charges().map(Charges::limits).unwrap_or_default();
     let currencies = limits.currencies.iter().map(|currency| currency.as_str().to_owned());
+    let price_limits = limits.currencies.iter().filter_map(|currency| {
+        let (minimum, maximum) = commerce::chargeable::price_range(cx, *currency)?.into_inner();
+        Some((currency.as_str().to_owned(), PriceLimits { minimum, maximum }))
+    });
     let unless_empty = |list: Vec<String>| Some(list).filter(|list| !list.is_empty());
     let saves_cards = payments.saved_methods().is_some();
     let payouts = if cx.pays_by_bank_file() {
@@ -92,6 +107,7 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>) -> Result<axum:
         simulated,
         commission_bps,
         currencies: unless_empty(currencies.collect()),
+        price_limits: price_limits.collect(),
         payout_countries: unless_empty(limits.payout_countries),
     }))
 }

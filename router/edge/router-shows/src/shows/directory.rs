@@ -96,6 +96,8 @@ impl Lookups {
         api::Show {
             id: String::from(&show.id),
             version: show.revision,
+            etag: Some(show.etag().into()),
+            queue_etag: Some(show.queue_etag().into()),
             seller: String::from(&show.seller),
             seller_name: self.names.get(show.seller.as_str()).cloned(),
             title: show.details.title.clone(),

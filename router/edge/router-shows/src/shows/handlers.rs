@@ -17,7 +17,7 @@ use router_auctions::{
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
-        AuctionPath, IdempotencyKey, Json, Peer,
+        AuctionPath, IdempotencyKey, IfMatch, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
         query,
         text::invalid_text,
@@ -224,12 +224,15 @@ pub(crate) async fn list(
 /// Replace a show's title, description, announced start and bidder level, and its category if one is given.
 ///
 /// A new `bidder_level` does not change the lots in the queue. It applies to lots that are added or relisted later.
-#[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", params(("id" = String, Path)), request_body = ShowInput,
-    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
+/// `If-Match` takes the show's `etag`.
+#[utoipa::path(put, path = "/api/v1/shows/{id}", tag = "shows", request_body = ShowInput,
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn edit(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(input): Json<ShowInput>,
 ) -> Result<axum::Json<api::Show>, Problem> {
     // Clients that predate categories must not clear one.
@@ -251,7 +254,9 @@ pub(crate) async fn edit(
             details.time_zone.clone_from(&show.details.time_zone);
         }
         details.repeats_weekly |= keeps_repeat && show.details.repeats_weekly;
-        show.edit(details)
+        let before = show.etag();
+        show.edit(details)?;
+        precondition.check_change(&before, &show.etag())
     };
     state.respond(shows::update(&state.commerce, &id, edit).await?).await
 }

@@ -2,7 +2,9 @@
 
 use super::{ShowPath, ShowsState};
 use api::LotStatus;
-use auction::{Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Outcome, Phase, Reason, Rights};
+use auction::{
+    Action, Actor, AuctionId, AuctionView, Command, Definition, Id, Outcome, Phase, Reason, Reserve, Rights,
+};
 use axum::{
     extract::{FromRequestParts, Path, State},
     http::request::Parts,
@@ -14,11 +16,12 @@ use futures_util::future::{join, try_join};
 use router_auctions::{
     commands::opening_terms::OpeningTerms,
     new_id::{IdKind, new_lot_id},
+    reserves,
 };
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        IdempotencyKey, Json,
+        IdempotencyKey, IfMatch, Json,
         problem::{Problem, Problems},
     },
     ports::Freshness,
@@ -85,7 +88,8 @@ pub(crate) struct NewLot {
 /// Add a draft to a show's queue. From then on only the show can start it.
 ///
 /// Starting the draft directly then fails with `in_show`. A show has at most 1,000 lots, closed ones included
-/// (`show_full`). The lot's `number` is one more than the show's highest.
+/// (`show_full`). A new lot's `number` is one more than the show's highest. A draft that has left a show keeps its
+/// number or label. If this show already uses that, the lot gets a label with a suffix, such as `4-2`.
 #[utoipa::path(post, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = NewLot,
     responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
 pub(crate) async fn add(
@@ -133,19 +137,21 @@ pub(super) fn auction_ids_schema(description: &str) -> ArrayBuilder {
     ArrayBuilder::new().items(id).description(Some(description))
 }
 
-/// Reorder a show's queue.
-#[utoipa::path(put, path = "/api/v1/shows/{id}/lots", tag = "shows", params(("id" = String, Path)), request_body = LotOrder,
-    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
+/// Reorder a show's queue. `If-Match` takes the show's `queue_etag`.
+#[utoipa::path(put, path = "/api/v1/shows/{id}/lots", tag = "shows", request_body = LotOrder,
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn reorder(
     State(state): State<Arc<ShowsState>>,
     ShowPath(id): ShowPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(input): Json<LotOrder>,
 ) -> ShowResponse {
     let order: Result<Vec<AuctionId>, Problem> = input.order.iter().map(|lot| auction_id("order", lot)).collect();
     let order = order?;
     let reorder = |show: &mut Show| show.reorder(&order);
-    state.change(&id, &user, "reorder", reorder).await
+    state.change_queue(&id, &user, "reorder", &precondition, reorder).await
 }
 
 /// Remove a waiting lot from a show. It becomes an ordinary draft.
@@ -200,18 +206,22 @@ pub(crate) struct LotLabel {
 ///
 /// A label has up to 12 letters, digits, spaces and `- . / _`, and starts with a letter or digit. It fails with
 /// `label_taken` if another item of the show is called the same, ignoring case. The lot's order has it as `lot_label`.
+/// `If-Match` takes the show's `queue_etag`.
 #[utoipa::path(put, path = "/api/v1/shows/{id}/lots/{lot}/label", tag = "shows", request_body = LotLabel,
-    params(("id" = String, Path), ("lot" = String, Path)),
-    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 422>))]
+    params(("id" = String, Path), ("lot" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = api::Show), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn set_label(
     State(state): State<Arc<ShowsState>>,
     LotPath(id, lot): LotPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(input): Json<LotLabel>,
 ) -> ShowResponse {
     let label = input.label.map(|text| shows::parse_label(&text)).transpose()?;
     let set = |show: &mut Show| show.set_label(&lot, label.clone());
-    state.change(&id, &user, "label a lot of", set).await
+    state
+        .change_queue(&id, &user, "label a lot of", &precondition, set)
+        .await
 }
 
 /// Where to queue a relisted lot.
@@ -244,7 +254,7 @@ pub(crate) async fn relist(
     let view = state.auctions.routes.read(&lot, Freshness::Linearizable).await?;
     // An item that did not sell still has its label. After a sale, that number belongs to an order.
     let is_unsold = view.phase != Phase::Closed(Outcome::Sold);
-    let mut definition = relisted(view)?;
+    let mut definition = relisted(&state, view).await?;
     // The show's level and the operator's policy may have changed since the lot was listed.
     levels::raise(
         &state.auctions.options,
@@ -285,19 +295,13 @@ pub(crate) async fn relist(
 }
 
 /// The definition that relists a closed auction.
-fn relisted(view: AuctionView) -> Result<Definition, Problem> {
-    let refuse = |detail: &str| Err(Problem::reason(Reason::WrongPhase).with_detail(detail));
+async fn relisted(state: &ShowsState, view: AuctionView) -> Result<Definition, Problem> {
     if !matches!(view.phase, Phase::Closed(_)) {
-        return refuse("only a closed lot can be relisted");
+        return Err(Problem::reason(Reason::WrongPhase).with_detail("only a closed lot can be relisted"));
     }
+    let (amount, salt) = (reserves::amount(&state.auctions, &view).await?, rand::random());
     let mut definition = view.definition;
-    match &mut definition.terms.reserve {
-        Some(reserve) => reserve.salt = rand::random(),
-        None if view.reserve_met.is_some() => {
-            return refuse("a cancelled lot's reserve stays secret, so create a new draft and add that");
-        }
-        None => {}
-    }
+    definition.terms.reserve = amount.map(|amount| Reserve { amount, salt });
     definition.relist_of = Some(view.id);
     Ok(definition)
 }

@@ -12,6 +12,7 @@ pub(crate) mod lot_details;
 pub(crate) mod lots;
 pub(crate) mod pre_bids;
 pub(crate) mod removals;
+pub(crate) mod reserves;
 pub(crate) mod schedule;
 pub(crate) mod stage;
 
@@ -20,7 +21,7 @@ use axum::{extract::FromRequestParts, http::request::Parts};
 use commerce_core::context::Context;
 use commerce_shows as shows;
 use commerce_shows::{Show, StoredShow};
-use commerce_types::ids::ShowId;
+use commerce_types::{etag::Precondition, ids::ShowId};
 pub use directory::ShowDirectory;
 use router_auctions::{AuctionsState, commands::require_seller};
 use router_auth::User;
@@ -105,6 +106,23 @@ impl ShowsState {
     ) -> Result<axum::Json<api::Show>, Problem> {
         self.authorize(id, user, action).await?;
         self.respond(shows::update(&self.commerce, id, change).await?).await
+    }
+
+    /// Like [`Self::change`], if the queue is as the user saw it.
+    async fn change_queue(
+        &self,
+        id: &ShowId,
+        user: &User,
+        action: &'static str,
+        precondition: &Precondition,
+        change: impl Fn(&mut Show) -> commerce_types::error::Result<()> + Send + Sync,
+    ) -> Result<axum::Json<api::Show>, Problem> {
+        let checked = |show: &mut Show| {
+            let before = show.queue_etag();
+            change(show)?;
+            precondition.check_change(&before, &show.queue_etag())
+        };
+        self.change(id, user, action, checked).await
     }
 
     async fn respond(&self, show: Show) -> Result<axum::Json<api::Show>, Problem> {

@@ -1,6 +1,6 @@
 //! The seller's own lot numbers.
 
-use super::TestShow;
+use super::{TestShow, create_show};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -71,4 +71,24 @@ async fn a_second_relisting_leaves_a_label_to_the_lot_that_took_it() {
     let again = show.post("/lots/a/relist", json!({})).await;
     assert_eq!(again["lots"][2]["number"], 3, "{again}");
     assert_eq!(again["lots"][2]["label"], Value::Null);
+}
+
+#[tokio::test]
+async fn lots_keep_their_numbers_in_the_next_show() {
+    let mut show = TestShow::with_lots(&["a", "b", "c", "d"]).await;
+    label(&show, "c", Some("3x")).await;
+    show.call(Method::DELETE, "/lots/d", json!({})).await;
+    show.post("/end", json!({})).await;
+    show.id = create_show(&show.kit, &show.seller).await;
+    show.kit.draft(&show.seller, "e").await;
+    for lot in ["e", "d"] {
+        show.post("/lots", json!({"auction": lot})).await;
+    }
+    let batch = json!({"lots": [{"auction": "c"}, {"auction": "b"}, {"auction": "a"}]});
+    for _ in 0..2 {
+        let moved = show.post("/lot-batches", batch.clone()).await;
+        let shown = |lot: &Value| lot.get("label").unwrap_or(&lot["number"]).clone();
+        let numbers: Value = moved["lots"].as_array().unwrap().iter().map(shown).collect();
+        assert_eq!(numbers, json!([1, 4, "3x", 2, "1-2"]));
+    }
 }
