@@ -34,15 +34,24 @@ function describe({ kind, auction, offer, show, title, seller, price, currency, 
   return { body, tag: show ?? auction, data: show ? { show } : auction };
 }
 
+// Safari ignores tags (webkit.org/b/258922). It has no `renotify`; a browser that has replaces a notification itself, without a sound.
+async function closeEarlier(tag) {
+  if (!tag || 'renotify' in self.Notification.prototype) return;
+  for (const earlier of await self.registration.getNotifications({ tag })) earlier.close();
+}
+
 // Every push must show a notification, even while a page is visible: Safari cancels the subscription after three silent ones.
 async function tell(data) {
   let content = {};
   try {
     content = describe(data.json());
+    await closeEarlier(content.tag);
   } catch {
-    // The notification shows only the app's name.
+    // An unreadable message shows only the app's name, and an earlier notification may stay.
   }
-  await self.registration.showNotification(words.get('site') ?? 'Rushroom', { ...content, icon: '/icon-192.png' });
+  // iOS opens this address itself. Through `open`, a closed Home Screen app would show its start page (webkit.org/b/259212).
+  const navigate = new URL(pathOf(content.data), self.location.href).href;
+  await self.registration.showNotification(words.get('site') ?? 'Rushroom', { ...content, navigate, icon: '/icon-192.png' });
 }
 
 function pathOf(target) {
@@ -56,8 +65,7 @@ async function open(target) {
   const [page] = await self.clients.matchAll({ type: 'window' });
   const to = pathOf(target);
   if (!page) return self.clients.openWindow(to);
-  await page.focus();
-  return page.navigate(to);
+  return page.focus().then(() => page.navigate(to)).catch(() => self.clients.openWindow(to));
 }
 
 self.addEventListener('push', (event) => event.waitUntil(tell(event.data)));

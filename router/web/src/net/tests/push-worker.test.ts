@@ -1,5 +1,5 @@
 // The service worker, public/push.js, with a visible page open.
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import source from '../../../public/push.js?raw';
 import { formatMoney } from '../../core/money';
 
@@ -8,22 +8,48 @@ interface FakePushEvent {
   waitUntil: (work: Promise<void>) => void;
 }
 
-/** Delivers a push message. Returns the options of each notification shown. */
-async function push(payload: string | null): Promise<NotificationOptions[]> {
+interface FakeNotification extends NotificationOptions {
+  navigate?: string;
+  close: () => void;
+}
+
+/**
+ * A notification centre. WebKit's identifies a notification by a new id and not by its tag, so nothing is replaced
+ * (`WebPushDaemon::showNotification`).
+ */
+function notificationCenter(engine: 'blink' | 'webkit') {
+  const center = {
+    shown: [] as FakeNotification[],
+    sounds: 0,
+    Notification: { prototype: engine === 'blink' ? { renotify: false } : {} },
+    getNotifications: async ({ tag }: { tag: string }) => center.shown.filter((one) => one.tag === tag),
+    showNotification: async (_title: string, options: NotificationOptions) => {
+      const replaced = center.shown.find((one) => engine === 'blink' && one.tag === options.tag);
+      replaced?.close();
+      if (!replaced) center.sounds += 1;
+      const close = (): void => void (center.shown = center.shown.filter((one) => one.close !== close));
+      center.shown.push({ ...options, close });
+    },
+  };
+  return center;
+}
+
+/** Delivers a push message. Returns the notifications that are then shown. */
+async function push(payload: string | null, center = notificationCenter('blink')): Promise<FakeNotification[]> {
   const listeners = new Map<string, (event: FakePushEvent) => void>();
-  const showNotification = vi.fn<(title: string, options: NotificationOptions) => void>();
   new Function('self', source)({
     location: {
       href: `https://node.test/push.js?${new URLSearchParams({ locale: 'en-US', outbid: '{title}: {amount}', live: '{seller} is live: {title}' })}`,
     },
     clients: { matchAll: async () => [{ visibilityState: 'visible' }] },
-    registration: { showNotification },
+    registration: center,
+    Notification: center.Notification,
     addEventListener: listeners.set.bind(listeners),
   });
   await new Promise<void>((waitUntil) =>
     listeners.get('push')?.({ data: payload === null ? null : { json: () => JSON.parse(payload) }, waitUntil }),
   );
-  return showNotification.mock.calls.map(([, options]) => options);
+  return center.shown;
 }
 
 const outbid = (price: number, currency: string): string =>
@@ -31,6 +57,24 @@ const outbid = (price: number, currency: string): string =>
 
 it('shows a notification while a page is visible', async () => {
   expect(await push(outbid(12_000, 'KRW'))).toMatchObject([{ body: 'Lamp: ₩12,000', tag: 'lamp', data: 'lamp' }]);
+});
+
+it.each(['blink', 'webkit'] as const)('keeps one notification for each lot in %s', async (engine) => {
+  const center = notificationCenter(engine);
+  await push(JSON.stringify({ kind: 'reminder', show: 'show-1', auction: 'jar', title: 'Jar' }), center);
+  for (const price of [1_000, 2_000, 3_000]) await push(outbid(price, 'KRW'), center);
+  expect(center.shown.map(({ body }) => body)).toEqual(['Jar', 'Lamp: ₩3,000']);
+  expect(center.sounds).toBe(engine === 'blink' ? 2 : 4);
+});
+
+it('shows a notification although the earlier ones cannot be listed', async () => {
+  const center = notificationCenter('webkit');
+  center.getNotifications = () => Promise.reject(new Error('not allowed'));
+  expect(await push(outbid(1_000, 'KRW'), center)).toHaveLength(1);
+});
+
+it('gives a notification the address that WebKit opens without the worker', async () => {
+  expect(await push(outbid(1_000, 'KRW'))).toMatchObject([{ navigate: 'https://node.test/a/lamp' }]);
 });
 
 it('invents no price when a later release has renamed it', async () => {
