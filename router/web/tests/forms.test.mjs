@@ -1,0 +1,481 @@
+// Forms: each editor changes only the edited field and refuses to overwrite a colleague's change, decisions are about what
+// the page showed, refusals appear at their field, and unsaved input is not dropped without a question.
+import assert from 'node:assert/strict';
+import { before, describe, test } from 'node:test';
+import * as b from './lib/browser.mjs';
+import { startEmptyNode } from './lib/cluster.mjs';
+import { checkEditor } from './lib/editors.mjs';
+import { accountOf, stageWithProvider } from './lib/oidc.mjs';
+import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
+import { PHONE } from './lib/screens.mjs';
+import { shopOf } from './lib/shop.mjs';
+
+const env = ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({ RUSHROOM_AUTH_OPERATORS: accountOf(issuer, 'olga') });
+const stage = stageWithProvider('forms', env, 'direct', startEmptyNode);
+const { url, member, post, look } = shopOf(stage, 'forms');
+
+const HOME = { ...ADDRESS, country: 'KR', note: 'Leave it at the door' };
+const LOT = { title: 'Moon jar', currency: 'KRW', start_price: 10_000, buy_now: 20_000, duration_ms: 600_000 };
+const ZONE = { currency: 'KRW', countries: ['KR'], postal_prefixes: ['63'], fee: 3_000, additional_fee: 500 };
+const THRESHOLD = { when: 'threshold', sales: 30, revenue: [{ currency: 'KRW', amount: 2_000_000 }], needs_both: true };
+const BUSINESS = {
+  legal_name: 'Kiln Ltd',
+  representative: 'Sora Kim',
+  country: 'GB',
+  address: '1 High Street',
+  phone: '+44 20 7946 0000',
+  email: 'kiln@example.com',
+};
+
+let olga, sora, ann;
+
+const get = (who, path) => post(who, path, undefined, 'GET');
+const put = (who, path, body) => post(who, path, body, 'PUT');
+
+/** Changes some members of a record whose PUT replaces it. */
+async function patch(who, path, members) {
+  const { etag: _etag, ...record } = await get(who, path);
+  await put(who, path, { ...record, ...members });
+}
+
+/** A case of `checkEditor` for such a record, which first gets the members of `full`. */
+async function checkRecord(who, { api, address, full, theirs, ...editor }) {
+  await patch(who, api, full);
+  const { page } = who;
+  const [read, interfere] = [() => get(who, api), () => patch(who, api, theirs)];
+  await checkEditor({ page, open: () => page.goto(url(address)), read, interfere, ...editor });
+}
+
+async function openAndClick({ page }, address, button) {
+  await page.goto(url(address));
+  await page.click(button);
+}
+
+async function paidOrder() {
+  const { id } = await post(sora, '/auctions', LOT);
+  await post(sora, `/auctions/${id}/start`);
+  await post(ann, `/auctions/${id}/bids`, { amount: LOT.buy_now });
+  await ann.page.goto(url(`/orders/${id}`));
+  await awaitStatus(ann.page, 'awaiting_checkout');
+  const { total } = await get(ann, `/orders/${id}/quote`);
+  await put(ann, `/orders/${id}/checkout`, { address: HOME, total });
+  await post(sora, `/orders/${id}/actions`, { action: 'confirm_payment', amount: total });
+  return id;
+}
+
+describe('forms', { timeout: 400_000 }, () => {
+  before(async () => {
+    [olga, sora, ann] = await Promise.all([member('olga'), member('sora'), member('ann')]);
+  });
+
+  test('the profile', () =>
+    checkEditor({
+      source: 'ui/account/profile.tsx',
+      page: sora.page,
+      open: async () => {
+        await put(sora, '/me/profile', { bio: 'Celadon from Icheon' });
+        await sora.page.goto(url('/me'));
+      },
+      form: b.at('profile-form'),
+      read: async () => {
+        const { name, handle } = await get(sora, '/me');
+        return { name, handle };
+      },
+      control: '#me-name',
+      values: ['Sora Kim', 'Sora Park'],
+      path: 'name',
+      interfere: () => put(sora, '/me/handle', { handle: 'sora_kiln' }),
+      difference: /sora_kiln/,
+    }));
+
+  test('the saved address', async () => {
+    await put(ann, '/me/wallet/address', HOME);
+    await checkEditor({
+      source: 'ui/orders/addresseditor.tsx',
+      page: ann.page,
+      open: () => openAndClick(ann, '/me', `${b.at('wallet-address')} [data-action=edit]`),
+      form: 'dialog form',
+      read: () => get(ann, '/me/wallet'),
+      control: '#address-line2',
+      values: ['4층', '5층'],
+      path: 'address.line2',
+      interfere: () => put(ann, '/me/wallet/address', { ...HOME, line2: '4층', name: '박민지' }),
+      difference: /Full name\s+Was\s+김민지\s+Now\s+박민지/,
+    });
+  });
+
+  test('the address of an order, which also stops a shipment to the old one', async () => {
+    const id = await paidOrder();
+    const correct = (address) => post(ann, `/orders/${id}/actions`, { action: 'correct_address', address });
+    await sora.page.goto(url(`/orders/${id}`));
+    await sora.page.fill('input[name=carrier]', 'CJ대한통운');
+    await checkEditor({
+      page: ann.page,
+      open: () => openAndClick(ann, `/orders/${id}`, '[data-action=correct_address]'),
+      form: 'dialog form',
+      read: async () => (await get(ann, `/orders/${id}`)).address,
+      control: '#address-line2',
+      values: ['4층', '5층'],
+      path: 'line2',
+      interfere: () => correct({ ...HOME, line2: '4층', name: '박민지' }),
+      difference: /박민지/,
+    });
+    await sora.page.click('[data-action=ship]');
+    assert.match(await sora.page.innerText('.field-error'), /Shipping address: 김민지, 3층 → 박민지, 5층/);
+    assert.equal((await get(sora, `/orders/${id}`)).state, 'paid');
+    await sora.page.click('[data-action=ship]');
+    await awaitStatus(sora.page, 'shipped');
+  });
+
+  test('a rating', async () => {
+    const id = await paidOrder();
+    await post(sora, `/orders/${id}/actions`, { action: 'ship', carrier: 'CJ대한통운' });
+    await post(ann, `/orders/${id}/actions`, { action: 'confirm_delivery' });
+    await put(ann, `/orders/${id}/rating`, { stars: 4, comment: 'Fine' });
+    await checkEditor({
+      source: 'ui/orders/aftersale/rating.tsx',
+      page: ann.page,
+      open: () => openAndClick(ann, `/orders/${id}`, '[data-action=change_rating]'),
+      form: `${b.at('rating')} form`,
+      read: async () => (await get(ann, `/orders/${id}/after-sale`)).rating,
+      control: 'textarea',
+      values: ['Lovely', 'Lovely glaze'],
+      path: 'comment',
+      interfere: () => put(ann, `/orders/${id}/rating`, { stars: 5, comment: 'Lovely' }),
+      difference: /Was\s+4.*Now\s+5/s,
+      volatile: ['rated_ms'],
+    });
+  });
+
+  test('the list of disputes follows its badge, and a refund is not called a cancellation', async () => {
+    const [first, second] = [await paidOrder(), await paidOrder()];
+    const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
+    await report(first);
+    await olga.page.goto(url('/staff?tab=disputes'));
+    await olga.page.waitForSelector(`[data-dispute="${first}"]`);
+    await report(second);
+    await olga.page.waitForSelector('[data-list=disputes][data-badge="2"]', { timeout: 70_000 });
+    await olga.page.waitForSelector(`[data-dispute="${second}"]`);
+    await sora.page.goto(url(`/orders/${first}`));
+    await step(sora.page, 'refund', 'refund_due');
+    assert.match(await sora.page.innerText(b.at('cancel-reason')), /The seller agreed to a refund/);
+  });
+
+  test('a report that arrives after the page loaded is not dismissed unseen', async () => {
+    const { page } = olga;
+    const dismiss = async () => {
+      await page.click('[data-verb=dismiss]');
+      await page.click(b.at('yes'));
+    };
+    await post(ann, '/reports', { kind: 'user', id: sora.id, reason: 'spam', note: '' });
+    await page.goto(url('/staff?tab=reports'));
+    await page.fill('[data-case] [name=note]', 'Looks fine');
+    await post(olga, '/reports', { kind: 'user', id: sora.id, reason: 'fraud', note: 'Asks for cash' });
+    await dismiss();
+    assert.match(await page.innerText('[data-case] .field-error'), /Reports: 1 → 2.*Asks for cash/);
+    assert.equal(await page.inputValue('[data-case] [name=note]'), 'Looks fine');
+    assert.equal((await get(olga, '/admin/reports')).items.length, 1);
+    await dismiss();
+    await page.waitForSelector('[data-case]', { state: 'detached' });
+  });
+
+  test('roles', async () => {
+    const eve = await member('eve');
+    const api = `/admin/users/${eve.id}`;
+    await put(olga, api, { roles: ['bidder', 'seller', 'operator'] });
+    await checkEditor({
+      source: 'ui/staff/roles.tsx',
+      page: olga.page,
+      open: () => olga.page.goto(url(`/staff?tab=users&q=${eve.id}`)),
+      form: b.at('roles'),
+      read: async () => Object.fromEntries((await get(olga, api)).roles.map((role) => [role, true])),
+      control: '[name=auditor]',
+      values: [true, false],
+      path: 'auditor',
+      interfere: () => put(olga, api, { roles: ['bidder', 'seller', 'auditor'] }),
+      difference: /Operator \(full access\)\s+Was\s+On\s+Now\s+Off/,
+    });
+    await olga.page.goto(url(`/staff?tab=users&q=${olga.id}`));
+    await olga.page.waitForSelector('[name=operator]:checked:disabled');
+    assert.equal(await olga.page.locator('[data-verb=ban]').count(), 0);
+  });
+
+  test('Enter in the reason of a ban asks first, and names what the ban ends', async () => {
+    const { page } = olga;
+    const mal = await member('mal');
+    const { id } = await post(mal, '/auctions', { ...LOT, title: 'Fake jar' });
+    await post(mal, `/auctions/${id}/start`);
+    await page.goto(url(`/staff?tab=users&q=${mal.id}`));
+    await page.getByLabel('Reason for the ban').fill('Sells fakes');
+    await b.enabled(page, 'form:has([aria-label="Reason for the ban"]) button');
+    await page.keyboard.press('Enter');
+    await page.waitForSelector(`${b.at('ban-ends')}:has-text("Fake jar")`);
+    await look(page, 'ban');
+    await page.keyboard.press('Enter');
+    await page.waitForSelector('dialog', { state: 'detached' });
+    assert.equal((await get(olga, `/admin/users/${mal.id}`)).blocked ?? null, null);
+    await page.click('[data-verb=ban]');
+    await page.click(b.at('yes'));
+    await page.waitForSelector(`${b.at('person')}[data-blocked=true]`);
+  });
+
+  test('leaving unsaved input asks, and leaving a saved form or a search does not', async () => {
+    const { page } = sora;
+    const answer = async (button) => {
+      await page.click(`[role=alertdialog]:has-text("Discard your changes?") ${b.at(button)}`);
+      await page.waitForSelector('[role=alertdialog]', { state: 'detached' });
+    };
+    await page.goto(url('/purchases'));
+    await page.locator('a[href="/sales"]:visible').first().click();
+    await page.click('[data-list=settings]');
+    await page.fill('#return-address', 'A draft');
+    await page.locator('.tabs button').first().click();
+    await answer('no');
+    await page.evaluate(() => history.back());
+    await answer('no');
+    const [unload] = await Promise.all([
+      page.waitForEvent('dialog'),
+      page.evaluate(() => void setTimeout(() => location.reload())),
+    ]);
+    await unload.dismiss();
+    assert.equal(await page.inputValue('#return-address'), 'A draft');
+    await page.click('.seller-settings [type=submit]');
+    await page.waitForSelector(b.at('toast'));
+    await page.locator('input[type=search]:visible').first().fill('jar');
+    await page.evaluate(() => history.back());
+    await page.waitForURL(url('/purchases'));
+
+    // A form without `useEditor`, in a dialog, whose request fails.
+    await page.goto(url(`/orders/${await paidOrder()}`));
+    await page.click('[data-action=open_dispute]');
+    await page.check(`${b.at('problem')} [value=other]`);
+    await page.fill(`${b.at('problem')} textarea`, 'A long story');
+    await page.route('**/problems*', (route) => route.fulfill({ status: 403, json: { code: 'auth', status: 403 } }));
+    await page.click(`${b.at('problem')} [type=submit]`);
+    await page.waitForSelector(`${b.at('problem')} .field-error`);
+    await page.keyboard.press('Escape');
+    await answer('no');
+    assert.equal(await page.inputValue(`${b.at('problem')}[open] textarea`), 'A long story');
+    await page.keyboard.press('Escape');
+    await answer('yes');
+    await page.waitForSelector(b.at('problem'), { state: 'detached' });
+  });
+
+  test('a refusal is shown at its field, with its limit, in both languages', async () => {
+    const { page } = sora;
+    for (const [lang, message] of [
+      ['ko', /300자 이하로/],
+      ['en', /at most 300 characters/],
+    ]) {
+      await page.goto(url('/sales?tab=settings'));
+      await page.locator(`.foot .langs button[lang=${lang}]`).dispatchEvent('click');
+      await page.waitForSelector(`html[lang=${lang}]`);
+      // The browser's own limit would keep the request from being sent.
+      await page.locator('#return-address').evaluate((field) => field.removeAttribute('maxlength'));
+      await page.fill('#return-address', 'x'.repeat(301));
+      await page.click('.seller-settings [type=submit]');
+      assert.match(await page.innerText('.field:has(#return-address[aria-invalid=true]:focus) .field-error'), message);
+      assert.equal(await page.locator('.field-error').count(), 1);
+      await look(page, `refusal-${lang}`);
+    }
+  });
+
+  test('the site’s settings', () =>
+    checkRecord(olga, {
+      source: 'ui/site/settings.tsx',
+      api: '/admin/site',
+      address: '/staff?tab=site',
+      full: {
+        headline: { en: 'Fine pots', ko: '좋은 그릇' },
+        accent: '#0a8048',
+        currencies: ['KRW', 'USD'],
+        commission_bps: 725,
+        fees: {
+          processing_bps: 290,
+          currencies: [{ currency: 'USD', min_commission: 50, processing_fixed: 30, max_shipping: 0 }],
+        },
+        address_search_origin: 'https://address.example.com',
+      },
+      form: '[aria-labelledby=site-general]',
+      control: '#site-name',
+      values: ['Kiln', 'Kiln Live'],
+      path: 'name',
+      theirs: { commission_bps: 900 },
+      difference: /Commission \(%\)\s+Was\s+7.25\s+Now\s+9/,
+      volatile: ['revision'],
+      onConflict: async () => {
+        const size = olga.page.viewportSize();
+        await look(olga.page, 'conflict');
+        await olga.page.setViewportSize(PHONE);
+        await look(olga.page, 'conflict-phone');
+        await olga.page.setViewportSize(size);
+      },
+    }));
+
+  test('the rules for returns', () =>
+    checkRecord(olga, {
+      source: 'ui/site/returns.tsx',
+      api: '/admin/site/returns',
+      address: '/staff?tab=site&section=returns',
+      full: {
+        ship_days: 5,
+        withdrawal_days: 14,
+        rejects_undecided: true,
+        traders_only: true,
+        strikes_cancellations: true,
+      },
+      form: b.at('return-rules'),
+      control: '[name=send_days]',
+      values: ['11', '12'],
+      path: 'send_days',
+      theirs: { withdrawal_days: 7 },
+      difference: /Was\s+14\s+Now\s+7/,
+    }));
+
+  test('the site’s shipping', () =>
+    checkRecord(olga, {
+      source: 'ui/site/shipping.tsx',
+      api: '/admin/site/shipping',
+      address: '/staff?tab=site&section=shipping',
+      full: { enabled: true, home_countries: ['KR'], excluded_countries: ['KP'], surcharges: [ZONE] },
+      form: b.at('site-shipping'),
+      control: '.zone [name=fee]',
+      values: ['400', '500'],
+      path: 'surcharges.0.fee',
+      theirs: { excluded_countries: ['KP', 'AQ'] },
+      difference: /Excluded countries.*Antarctica/s,
+    }));
+
+  test('a seller’s settings', () =>
+    checkRecord(sora, {
+      source: 'ui/orders/settings.tsx',
+      api: '/me/seller-settings',
+      address: '/sales?tab=settings',
+      full: {
+        shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 500 }],
+        shipping_zones: [ZONE],
+        payment_instructions: 'Bank 123',
+      },
+      form: '.seller-settings',
+      control: '#return-address',
+      values: ['1 Kiln Road', '2 Kiln Road'],
+      path: 'return_address',
+      theirs: { payment_instructions: 'Bank 456' },
+      difference: /Was\s+Bank 123\s+Now\s+Bank 456/,
+    }));
+
+  test('tax', () =>
+    checkRecord(olga, {
+      source: 'ui/tax/settings.tsx',
+      api: '/admin/site/tax',
+      address: '/staff?tab=site&section=tax',
+      full: {
+        enabled: true,
+        inclusive: true,
+        rates: [
+          {
+            country: 'AU',
+            region: 'NSW',
+            region_names: ['New South Wales'],
+            postal_prefix: '2',
+            rate_ppm: 88_750,
+            taxes_shipping: true,
+          },
+        ],
+        commission_rate_ppm: 100_000,
+        utc_offset_minutes: 540,
+        reverse_charge_countries: ['FR'],
+        seller_report: THRESHOLD,
+      },
+      form: b.at('site-tax'),
+      control: '[name="0.rate"]',
+      values: ['9', '9.5'],
+      path: 'rates.0.rate_ppm',
+      theirs: { inclusive: false },
+      difference: /Was\s+Tax is included\s+Now\s+Tax is added at checkout/,
+    }));
+
+  test('the identity settings', () =>
+    checkRecord(olga, {
+      source: 'ui/identity/settings.tsx',
+      api: '/admin/site/identity',
+      address: '/staff?tab=site&section=identity',
+      full: {
+        operator: BUSINESS,
+        footer_note: 'Hosted in Seoul',
+        register_url: 'https://register.example.com/kiln',
+        sellers: {
+          require: THRESHOLD,
+          disclose: { when: 'always' },
+          grace_days: 3,
+          needs_verification: true,
+          private_fields: ['address'],
+          trader_fields: ['address', 'phone'],
+          retention_days: 30,
+        },
+      },
+      form: b.at('identity-settings'),
+      control: '[name=grace_days]',
+      values: ['4', '5'],
+      path: 'sellers.grace_days',
+      theirs: { footer_note: 'Hosted in Busan' },
+      difference: /Hosted in Busan/,
+    }));
+
+  test('a seller’s identity', async () => {
+    const api = '/me/seller-identity';
+    await put(sora, api, { kind: 'trader', details: BUSINESS });
+    await checkEditor({
+      source: 'ui/identity/own.tsx',
+      page: sora.page,
+      open: () => sora.page.goto(url('/sales?tab=identity')),
+      form: `${b.at('own-identity')} form`,
+      read: async () => (await get(sora, api)).latest.identity,
+      control: '#identity-address',
+      values: ['2 High Street', '3 High Street'],
+      path: 'details.address',
+      interfere: () =>
+        put(sora, api, { kind: 'trader', details: { ...BUSINESS, address: '2 High Street', legal_name: 'Kiln plc' } }),
+      difference: /Legal name\s+Was\s+Kiln Ltd\s+Now\s+Kiln plc/,
+    });
+  });
+
+  test('an application to sell', async () => {
+    const api = '/me/seller-application';
+    await patch(olga, '/admin/site', { selling: 'approval' });
+    await put(ann, api, { message: 'I sell pots' });
+    await checkEditor({
+      source: 'ui/site/application.tsx',
+      page: ann.page,
+      open: () => ann.page.goto(url('/studio')),
+      form: `${b.at('seller-application')} form`,
+      read: async () => (await get(ann, api)).application,
+      control: 'textarea',
+      values: ['I sell jars', 'I sell old jars'],
+      path: 'message',
+      interfere: () => put(ann, api, { message: 'I sell bowls' }),
+      difference: /Now\s+I sell bowls\s+You changed this too/,
+      volatile: ['changed_ms'],
+    });
+  });
+
+  // Last, because every user must accept the terms from here on.
+  test('the terms', async () => {
+    const publish = (body) => put(olga, '/admin/site/documents/terms', body);
+    await publish({ en: '1. Be kind.', ko: '1. 친절하세요.' });
+    await checkEditor({
+      source: 'ui/site/documents.tsx',
+      page: olga.page,
+      open: () => olga.page.goto(url('/staff?tab=site&section=documents')),
+      form: `${b.at('document-terms')} form`,
+      read: () => get(olga, '/site/documents/terms'),
+      control: '#terms-en',
+      values: ['1. Be very kind.', '1. Be fair.'],
+      path: 'en',
+      interfere: () => publish({ en: '1. Be very kind.', ko: '1. 친절하세요.\n2. 환불은 7일 안에.' }),
+      difference: /Korean text\s+Was\s+\(empty\)\s+Now\s+2. 환불은 7일 안에/,
+      volatile: ['version', 'published_ms'],
+      confirms: true,
+    });
+  });
+});
