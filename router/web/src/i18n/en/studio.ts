@@ -35,6 +35,7 @@ export const studio = {
   'studio.status.canceled': 'Order canceled',
   'studio.bidCount.one': '{n} bid',
   'studio.bidCount.other': '{n} bids',
+  'studio.soldCount': '{n} sold',
   'studio.lotCount.one': '{n} lot',
   'studio.lotCount.other': '{n} lots',
 
@@ -297,7 +298,8 @@ export const studio = {
   'studio.orderChanged': 'The order was changed elsewhere, so your move wasn’t saved. This is the current order.',
   'studio.relist.sold': 'This lot is already sold',
   'studio.relist.paid': 'This lot is sold and paid for',
-  'studio.relist.text': '{name} won “{title}” for {amount}, and that order stands. Relist it only if you have another one to sell.',
+  'studio.relist.text':
+    '{name} won “{title}” for {amount}, and that order stands. Relist it only if you have another one to sell.',
   'studio.removeBidOutbid': 'Someone else has taken the lead. This now only bans them, and removes no bids.',
   'studio.add.keepsNumber': 'A lot from an earlier show keeps its number. If this show already uses it, 4 becomes 4-2.',
   'studio.add.checkTags': 'Check that these items’ tags match their numbers:',
@@ -353,7 +355,8 @@ export const studio = {
   'goods.down': 'Move {name} later',
   'goods.drop': 'Remove {name}',
   'goods.dropTitle': 'Delete {name}?',
-  'goods.dropText': 'This can’t be undone. Copies that share it lose it too, and any pre-bids on lots that show it are discarded.',
+  'goods.dropText':
+    'This can’t be undone. Copies that share it lose it too, and any pre-bids on lots that show it are discarded.',
   'goods.shared': 'These are the original’s. Add a photo to get copies that you can reorder or remove.',
   'goods.videosTitle': 'This lot will lose the original’s videos',
   'goods.videosText': 'The photos are kept. To keep a video, upload it again.',

@@ -37,6 +37,7 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.status.canceled': '주문 취소',
   'studio.bidCount.one': '입찰 {n}회',
   'studio.bidCount.other': '입찰 {n}회',
+  'studio.soldCount': '{n}개 낙찰',
   'studio.lotCount.one': '상품 {n}개',
   'studio.lotCount.other': '상품 {n}개',
 
@@ -298,7 +299,8 @@ export const studio: Record<keyof typeof english, string> = {
   'studio.orderChanged': '다른 곳에서 순서가 바뀌어 저장하지 않았어요. 지금 보이는 것이 현재 순서예요.',
   'studio.relist.sold': '이미 낙찰된 상품이에요',
   'studio.relist.paid': '이미 낙찰되어 결제까지 끝난 상품이에요',
-  'studio.relist.text': '{name}님이 ‘{title}’ 상품을 {amount}에 낙찰받았고, 그 주문은 그대로 유지돼요. 같은 상품이 더 있을 때만 다시 올려 주세요.',
+  'studio.relist.text':
+    '{name}님이 ‘{title}’ 상품을 {amount}에 낙찰받았고, 그 주문은 그대로 유지돼요. 같은 상품이 더 있을 때만 다시 올려 주세요.',
   'studio.removeBidOutbid': '다른 사람이 최고 입찰자가 되었어요. 지금은 차단만 되고 입찰은 삭제되지 않아요.',
   'studio.add.keepsNumber': '이전 라이브의 상품은 번호가 그대로 유지돼요. 이미 쓰는 번호라면 4번은 4-2번이 돼요.',
   'studio.add.checkTags': '상품에 붙인 번호표가 아래 번호와 같은지 확인해 주세요.',

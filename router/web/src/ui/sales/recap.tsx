@@ -5,14 +5,14 @@ import { orderHref } from '../../core/order';
 import type { RecapLot } from '../../core/recap';
 import { href } from '../../core/routes';
 import type { Lot, Show } from '../../core/show';
-import { salesTotals } from '../../core/studio';
 import { money, t, tn, when } from '../../i18n';
 import { useTitle } from '../../state/chrome';
-import { useShowSales } from '../../state/recap';
+import { salesText, useShowSales } from '../../state/recap';
 import { Cover } from '../cover';
 import { Box, List } from '../icons';
 import { BackLink } from '../kit/backlink';
 import { partyName } from '../kit/names';
+import { SkeletonRows, WarningBanner } from '../kit/states';
 import { OrderBadge } from '../orders/parts';
 import { RehearsalNote } from '../studio/rehearsal';
 import { SalesFigures } from './figures';
@@ -22,15 +22,12 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
   const heading = useRef<HTMLHeadingElement>(null);
   // The button that ended the show is gone.
   useEffect(() => heading.current?.focus(), []);
-  const { lots, recap } = useShowSales(show);
+  const { lots, sold, recap, hasFailed } = useShowSales(show);
   const closed = lots.filter(({ status }) => status === 'closed');
-  const sold = closed.filter(({ outcome }) => outcome === 'sold');
   const sales = new Map(recap?.lots.map((sale) => [sale.auction, sale]));
   const summary = [
-    tn('recap.sold', sold.length),
-    salesTotals(sold)
-      .map(([currency, minor]) => money(minor, currency))
-      .join(' + '),
+    sold && tn('recap.sold', sold.length),
+    sold && salesText(sold),
     recap && tn('recap.parcels', recap.parcels),
     viewers > 0 && tn('recap.viewers', viewers),
   ];
@@ -55,7 +52,7 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
       </p>
       {recap && <SalesFigures totals={recap.totals} buyers={recap.buyers} parcelsToShip={recap.parcels_to_ship} />}
       <div class="lever-row">
-        {!show.rehearsal && sold.length + sales.size > 0 && (
+        {!show.rehearsal && (sold?.length !== 0 || sales.size > 0) && (
           <a class="button" href={parcelsHref}>
             <Box />
             {t('recap.viewParcels')}
@@ -72,11 +69,16 @@ export function ShowRecapPage({ show, viewers }: { show: Show; viewers: number }
         </a>
       </div>
       {closed.length > 0 && <h2>{t('recap.results')}</h2>}
-      <ol>
-        {closed.map((lot) => (
-          <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />
-        ))}
-      </ol>
+      {hasFailed && <WarningBanner text={t('ui.loadFailed')} />}
+      {sold ? (
+        <ol>
+          {closed.map((lot) => (
+            <LotResult key={lot.auction} lot={lot} sale={sales.get(lot.auction)} />
+          ))}
+        </ol>
+      ) : (
+        !hasFailed && <SkeletonRows />
+      )}
       {!show.rehearsal && <p class="hint">{t('recap.notRun')}</p>}
     </div>
   );

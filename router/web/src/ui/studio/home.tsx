@@ -6,7 +6,7 @@ import { searchLots } from '../../core/lotsearch';
 import { type OrderDetails, progressOf } from '../../core/order';
 import { href } from '../../core/routes';
 import { lotNumber, type Show } from '../../core/show';
-import { groupOf, type ListingGroup, listingStatus, type ListingStatus, salesTotals } from '../../core/studio';
+import { groupOf, type ListingGroup, listingStatus, type ListingStatus } from '../../core/studio';
 import type { Auction } from '../../core/types';
 import { locale, money, t, tn, when, withStrings } from '../../i18n';
 import { listAuctions, listEnded } from '../../net/listings';
@@ -15,6 +15,7 @@ import { site } from '../../state/branding';
 import { adoptCurrency } from '../../state/currency';
 import { usePolling } from '../../state/polling';
 import { go } from '../../state/navigation';
+import { salesText, useShowSales } from '../../state/recap';
 import { Cover } from '../cover';
 import { Camera, Plus, Tag } from '../icons';
 import { FilterChips } from '../kit/chips';
@@ -26,6 +27,8 @@ import { SetupChecklist } from '../payments/checklist';
 const ShowEditor = lazy(async () => (await withStrings(import('./editors'), 'prepare')).ShowEditor);
 
 const POLL_MS = 5_000;
+/** Each card with a sale reads its show's orders. */
+const SALES_POLL_MS = 30_000;
 const ENDED_SHOWN = 50;
 const SHOWS_COLLAPSED = 6;
 const SHOW_ORDER = ['live', 'upcoming', 'ended'] as const;
@@ -185,7 +188,8 @@ function Shows({ shows }: { shows: Show[] }): VNode {
 function ShowCard({ show }: { show: Show }): VNode {
   const { id, phase, lots } = show;
   const atMs = phase === 'upcoming' ? show.start_at_ms : (show.ended_at_ms ?? show.live_at_ms);
-  const totals = salesTotals(lots).map(([currency, minor]) => money(minor, currency));
+  const { sold = [] } = useShowSales(show, SALES_POLL_MS);
+  const sales = sold.length > 0 ? [t('studio.soldCount', { n: sold.length }), salesText(sold)] : [];
   return (
     <li class="studio-row" data-show={id} data-phase={phase}>
       <span class="thumb">
@@ -201,7 +205,7 @@ function ShowCard({ show }: { show: Show }): VNode {
         <a class="clamp" href={showHref(show)}>
           {show.title}
         </a>
-        <p class="hint money">{[tn('studio.lotCount', lots.length), ...totals].join(' · ')}</p>
+        <p class="hint money">{[tn('studio.lotCount', lots.length), ...sales].join(' · ')}</p>
       </div>
     </li>
   );

@@ -3,13 +3,12 @@ import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import { lastClosed, lotNumber, type Show, upcoming } from '../../core/show';
-import { salesTotals } from '../../core/studio';
-import { type Key, money, t, tn, withStrings } from '../../i18n';
+import { type Key, t, tn, withStrings } from '../../i18n';
 import { changeLot, endShow, startNextLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
-import { useShowSales } from '../../state/recap';
+import { salesText, useShowSales } from '../../state/recap';
 import { ShowRoom } from '../../state/show';
 import { Bidders, useRequestCount } from '../admission';
 import { Cover } from '../cover';
@@ -42,10 +41,6 @@ const ShowRecapPage = lazy(
 );
 
 const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
-const salesText = (show: Show): string =>
-  salesTotals(show.lots)
-    .map(([currency, minor]) => money(minor, currency))
-    .join(' + ');
 
 function audienceOf({ rehearsal, phase, stream }: Show): Key {
   if (rehearsal) return 'studio.audience.rehearsal';
@@ -232,7 +227,7 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
     <>
       <Stats
         items={[
-          { label: t('studio.sales'), value: salesText(show) || '–', testId: 'sales' },
+          { label: t('studio.sales'), value: salesText(show.lots) || '–', testId: 'sales' },
           { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
           { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
         ]}
