@@ -2,7 +2,7 @@
 import type {
   BalanceAction,
   BalancePayoutPage,
-  LedgerBalance,
+  LedgerPage,
   MonthQuery,
   ReconciliationPage,
   SellerBalance,
@@ -28,8 +28,9 @@ export const getBalance = (seller: string | undefined, signal: AbortSignal): Pro
     ms: PAGE_TIMEOUT_MS,
   });
 
-export const getLedgerBalances = async (signal: AbortSignal): Promise<LedgerBalance[]> =>
-  (await ask('get', '/api/v1/ledger', { query: { limit: 1 }, hat: 'seller', signal })).balances;
+/** The ledger's balances and its last entry. */
+export const getLedgerHead = (seller: string | undefined, signal: AbortSignal): Promise<LedgerPage> =>
+  ask('get', '/api/v1/ledger', { query: { limit: 1, ...(seller && { seller }) }, hat: hatFor(seller), signal });
 
 /** Requests with the same `key` change the balance once. */
 export const changeBalance = (id: string, body: BalanceAction, key: string): Promise<SellerBalance> =>
@@ -86,6 +87,17 @@ export const getStatement = (
     signal,
     ms: PAGE_TIMEOUT_MS,
   });
+
+/** The page with the summary. No entry precedes it. */
+export async function getStatementSummary(
+  seller: string | undefined,
+  month: MonthQuery,
+  signal: AbortSignal,
+): Promise<SellerStatement> {
+  let page = await getStatement(seller, month, undefined, signal);
+  while (!page.summary && page.next) page = await getStatement(seller, month, page.next, signal);
+  return page;
+}
 
 /** Reads every page, because only the last one has the sums. */
 export async function getSiteStatement(month: MonthQuery, signal: AbortSignal): Promise<SiteStatement> {

@@ -1,50 +1,31 @@
 /** A seller's balance in each currency, and why their payouts wait. */
-import { Fragment, type VNode } from 'preact';
+import { type ComponentChildren, Fragment, type VNode } from 'preact';
 import type { SellerBalance } from '../../core/books';
 import { money, t, tn, when } from '../../i18n';
-import { getBalance } from '../../net/books';
-import { usePolling } from '../../state/polling';
+import type { SellerBooks } from '../../state/books';
 import { usePaymentSetup } from '../../state/payments';
 import { SkeletonRows, WarningBanner } from '../kit/states';
 import { PayoutBatches } from './batches';
-import { DebtPayment, returnedCurrency } from './debt';
+import { DebtPayment } from './debt';
 import { OrderLink } from './parts';
 import { Schedule, Upcoming } from './upcoming';
 
-const POLL_MS = 15_000;
-/** The seller can return from paying a debt before the processor has reported it. */
-const AFTER_PAYMENT_POLL_MS = 4_000;
 const DAY_MS = 86_400_000;
 const FIGURES = ['pending', 'held', 'available', 'owed', 'commission_owed'] as const;
 
-interface BalancePanelProps {
-  /** For staff. The default is the signed-in seller. */
-  seller?: string;
-  renderActions?: (balance: SellerBalance, onChange: (balance: SellerBalance) => void) => VNode;
-}
-
-export function BalancePanel({ seller, renderActions }: BalancePanelProps): VNode {
-  const {
-    data: balance,
-    setData: setBalance,
-    hasFailed: failed,
-  } = usePolling(returnedCurrency() ? AFTER_PAYMENT_POLL_MS : POLL_MS, (signal) => getBalance(seller, signal), [
-    seller,
-  ]);
+/** `children` follow the figures. */
+export function BalancePanel({ books, children }: { books: SellerBooks; children: ComponentChildren }): VNode {
+  const { seller, balance, ledger, hasFailed } = books;
+  const figures = balance?.currencies.flatMap((sums) => FIGURES.map((name) => sums[name])) ?? [];
   return (
     <>
       <section class="panel stack books" data-testid="balance" data-block={balance && (balance.block ?? 'none')}>
         <h2>{t('balance.title')}</h2>
-        {failed && <WarningBanner text={t('balance.unavailable')} />}
-        {balance ? <BalanceDetails balance={balance} isOwn={!seller} /> : !failed && <SkeletonRows count={1} />}
-        {balance && renderActions?.(balance, setBalance)}
+        {hasFailed && <WarningBanner text={t('balance.unavailable')} />}
+        {balance ? <BalanceDetails balance={balance} isOwn={!seller} /> : !hasFailed && <SkeletonRows count={1} />}
+        {children}
       </section>
-      {balance?.payout_schedule && (
-        <PayoutBatches
-          seller={seller}
-          revision={balance.currencies.flatMap((sums) => FIGURES.map((name) => sums[name])).join()}
-        />
-      )}
+      {balance?.payout_schedule && <PayoutBatches seller={seller} revision={[ledger?.next, ...figures].join()} />}
     </>
   );
 }

@@ -1,13 +1,10 @@
 /** The pieces that the seller's and the site's statements share. */
 import { Fragment, type VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import {
   CATEGORIES,
-  monthBefore,
   type MonthQuery,
   offsetName,
   type OrderLabel,
-  standardOffset,
   type StatementSummary,
   type StatementTotals,
 } from '../../core/books';
@@ -15,12 +12,10 @@ import { orderHref } from '../../core/order';
 import { locale, money, t } from '../../i18n';
 import type { SheetFormat } from '../../net/books';
 import { isOperator } from '../../net/session';
+import type { MonthChoice } from '../../state/books';
 import { SheetDownloads } from '../kit/downloads';
 import '../../styles/orders.css';
 import '../../styles/books.css';
-
-/** Ten years, which covers the usual periods for keeping accounts. */
-const MONTHS_OFFERED = 120;
 
 export const signedMoney = (amount: number, currency: string): string =>
   (amount < 0 ? '−' : '') + money(Math.abs(amount), currency);
@@ -91,20 +86,16 @@ export function OrderLink({ order, isOwn }: { order: OrderLabel; isOwn: boolean 
 interface StatementFrameProps {
   title: string;
   fileName: string;
+  choice: MonthChoice;
   exportSheet: (month: MonthQuery, format: SheetFormat) => Promise<Blob>;
   /** Its result is mounted anew for each month. */
   render: (month: MonthQuery) => VNode;
 }
 
 /** A statement's heading, its choice of the month, and its downloads. */
-export function StatementFrame({ title, fileName, exportSheet, render }: StatementFrameProps): VNode {
-  const [now] = useState(() => new Date());
-  const localOffset = standardOffset(now.getFullYear());
-  const [offset, setOffset] = useState(localOffset);
-  const months = Array.from({ length: MONTHS_OFFERED }, (_, back) => monthBefore(now.getTime(), offset, back));
-  const [chosen, choose] = useState('');
-  const month = months.includes(chosen) ? chosen : monthBefore(now.getTime(), offset, 0);
-  const query = { month, utc_offset_minutes: offset };
+export function StatementFrame({ title, fileName, choice, exportSheet, render }: StatementFrameProps): VNode {
+  const { query, months, localOffset } = choice;
+  const { month, utc_offset_minutes: offset } = query;
   const monthNames = new Intl.DateTimeFormat(locale.value, { year: 'numeric', month: 'long', timeZone: 'UTC' });
   return (
     <section class="stack books" data-testid="statement">
@@ -114,7 +105,7 @@ export function StatementFrame({ title, fileName, exportSheet, render }: Stateme
           name="month"
           aria-label={t('statement.month')}
           value={month}
-          onChange={(event) => choose(event.currentTarget.value)}
+          onChange={(event) => choice.setMonth(event.currentTarget.value)}
         >
           {months.map((one) => (
             <option key={one} value={one}>
@@ -126,7 +117,7 @@ export function StatementFrame({ title, fileName, exportSheet, render }: Stateme
           name="zone"
           aria-label={t('statement.zone')}
           value={offset}
-          onChange={(event) => setOffset(Number(event.currentTarget.value))}
+          onChange={(event) => choice.setOffset(Number(event.currentTarget.value))}
         >
           {[...new Set([localOffset, 0])].map((one) => (
             <option key={one} value={one}>
@@ -137,7 +128,7 @@ export function StatementFrame({ title, fileName, exportSheet, render }: Stateme
         <SheetDownloads fileName={`${fileName}-${month}`} exportSheet={(format) => exportSheet(query, format)} />
       </div>
       {month === months[0] && <p class="hint">{t('statement.incomplete')}</p>}
-      <Fragment key={`${month} ${offset}`}>{render(query)}</Fragment>
+      <Fragment key={choice.key}>{render(query)}</Fragment>
     </section>
   );
 }

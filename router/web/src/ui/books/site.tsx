@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import type { MonthQuery, SiteStatement, SiteSummary } from '../../core/books';
 import { t, when } from '../../i18n';
 import { exportSiteStatement, getSiteStatement } from '../../net/books';
+import { useMonthChoice } from '../../state/books';
 import { usePaged } from '../../state/paged';
 import { usePaymentSetup } from '../../state/payments';
 import { Box } from '../icons';
@@ -21,14 +22,18 @@ const SELLER_COLUMNS = [
   'statement.total.payouts',
 ] as const;
 
-export const SiteBooks = (): VNode => (
-  <StatementFrame
-    title={t('statement.site')}
-    fileName="site-statement"
-    exportSheet={exportSiteStatement}
-    render={(month) => <SiteMonth month={month} />}
-  />
-);
+export function SiteBooks(): VNode {
+  const choice = useMonthChoice();
+  return (
+    <StatementFrame
+      title={t('statement.site')}
+      fileName="site-statement"
+      choice={choice}
+      exportSheet={exportSiteStatement}
+      render={(month) => <SiteMonth month={month} />}
+    />
+  );
+}
 
 function SiteMonth({ month }: { month: MonthQuery }): VNode {
   const list = usePaged(async (_, signal) => ({ items: [await getSiteStatement(month, signal)] }));

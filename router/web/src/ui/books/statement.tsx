@@ -1,72 +1,73 @@
 /** A seller's monthly statement: the sums in each currency, and every ledger entry with the processor's ids. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import type { MonthQuery, StatementEntry, StatementSummary } from '../../core/books';
+import type { SellerStatement as StatementPage, StatementEntry } from '../../core/books';
 import { t, when } from '../../i18n';
 import { exportStatement, getStatement } from '../../net/books';
+import type { SellerBooks } from '../../state/books';
 import { usePaged } from '../../state/paged';
 import { Disclosure } from '../kit/disclosure';
-import { PageEnd } from '../kit/states';
+import { PageEnd, SkeletonRows, WarningBanner } from '../kit/states';
 import { eventName } from '../orders/history';
 import { AmountRow, MonthSummary, OrderLink, StatementFrame, TotalRows } from './parts';
 
 interface StatementProps {
-  /** For staff. The default is the signed-in seller. */
-  seller?: string | undefined;
-  /** A new one reads the month again. */
-  revision?: number;
+  books: SellerBooks;
   /** Whether the entries start expanded. */
   listsEntries: boolean;
 }
 
-export function SellerStatement({ seller, revision = 0, listsEntries }: StatementProps): VNode {
+export function SellerStatement({ books, listsEntries }: StatementProps): VNode {
+  const { seller } = books;
   return (
     <StatementFrame
       title={t('statement.title')}
       fileName={seller ? `statement-${seller}` : 'statement'}
+      choice={books.month}
       exportSheet={(month, format) => exportStatement(seller, month, format)}
-      render={(month) => <SellerMonth key={revision} seller={seller} month={month} listsEntries={listsEntries} />}
+      render={() => <SellerMonth books={books} listsEntries={listsEntries} />}
     />
   );
 }
 
-function SellerMonth({ seller, month, listsEntries }: StatementProps & { month: MonthQuery }): VNode {
-  const [summaries, setSummaries] = useState<StatementSummary[]>([]);
-  const list = usePaged(async (cursor, signal) => {
-    const page = await getStatement(seller, month, cursor, signal);
-    if (page.summary) setSummaries(page.summary);
-    return page;
-  });
-  const end = (
-    <PageEnd
-      list={list}
-      empty={
-        <p class="panel muted" data-testid="no-entries">
-          {t('statement.empty')}
-        </p>
-      }
-    />
-  );
+function SellerMonth({ books, listsEntries }: StatementProps): VNode {
+  const { statement, ledger } = books;
+  if (statement === undefined) return <SkeletonRows />;
+  if (statement === 'failed') return <WarningBanner text={t('ui.loadFailed')} />;
   return (
     <>
-      {summaries.map((summary) => (
+      {statement.summary?.map((summary) => (
         <div key={summary.currency} class="panel stack">
           <h3>{t('ledger.totals', { currency: summary.currency })}</h3>
           <MonthSummary summary={summary} />
         </div>
       ))}
-      {list.items?.length ? (
+      {statement.items.length > 0 || statement.next ? (
         <Disclosure title={t('statement.entries')} testId="statement-entries" startsOpen={listsEntries} isPanel>
-          <ol class="ledger-entries">
-            {list.items.map((entry, index) => (
-              <Entry key={index} entry={entry} isOwn={!seller} />
-            ))}
-          </ol>
-          {end}
+          <Entries key={ledger?.next} books={books} firstPage={statement} />
         </Disclosure>
       ) : (
-        end
+        <p class="panel muted" data-testid="no-entries">
+          {t('statement.empty')}
+        </p>
       )}
+    </>
+  );
+}
+
+/** The cursor of `firstPage` fixes which entries follow, so they add up to its summary. */
+function Entries({ books, firstPage }: { books: SellerBooks; firstPage: StatementPage }): VNode {
+  const { seller, month } = books;
+  const list = usePaged((cursor, signal) =>
+    cursor ? getStatement(seller, month.query, cursor, signal) : Promise.resolve(firstPage),
+  );
+  return (
+    <>
+      <ol class="ledger-entries">
+        {list.items?.map((entry, index) => (
+          <Entry key={index} entry={entry} isOwn={!seller} />
+        ))}
+      </ol>
+      <PageEnd list={list} />
     </>
   );
 }

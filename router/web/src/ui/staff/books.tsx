@@ -1,9 +1,9 @@
 /** The staff's Books tab: the site's statement, or one seller's balance and statement. */
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import type { SellerBalance } from '../../core/books';
+import { useEffect } from 'preact/hooks';
 import { t } from '../../i18n';
 import { listNames } from '../../net/api';
+import { useSellerBooks } from '../../state/books';
 import { findNames } from '../../state/names';
 import { query } from '../../state/navigation';
 import { usePaymentSetup } from '../../state/payments';
@@ -29,7 +29,8 @@ export function BooksTab(): VNode {
 }
 
 function SellerBooks({ seller }: { seller: string }): VNode {
-  const [revision, setRevision] = useState(0);
+  const books = useSellerBooks(seller);
+  const { balance, setBalance } = books;
   const paysByFile = usePaymentSetup()?.payouts === 'bank_file';
   useEffect(() => void findNames([seller], listNames), []);
   return (
@@ -40,23 +41,16 @@ function SellerBooks({ seller }: { seller: string }): VNode {
           <UserLink id={seller} />
         </h2>
       </div>
-      <BalancePanel
-        seller={seller}
-        renderActions={(balance, setBalance) => {
-          const change = (next: SellerBalance) => {
-            setBalance(next);
-            setRevision((last) => last + 1);
-          };
-          return (
-            <>
-              <PendingCredits balance={balance} onChange={change} />
-              <BalanceDecisions balance={balance} onChange={change} />
-            </>
-          );
-        }}
-      />
+      <BalancePanel books={books}>
+        {balance && (
+          <>
+            <PendingCredits balance={balance} onChange={setBalance} />
+            <BalanceDecisions balance={balance} onChange={setBalance} />
+          </>
+        )}
+      </BalancePanel>
       {paysByFile && <StaffBankAccount seller={seller} />}
-      <SellerStatement seller={seller} revision={revision} listsEntries />
+      <SellerStatement books={books} listsEntries />
     </>
   );
 }
