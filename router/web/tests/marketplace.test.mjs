@@ -191,6 +191,7 @@ async function importAndUndo(seller, show) {
   await page.reload();
   await capture(page, 'import-undo', b.at('import-undo'));
   await page.click(b.at('import-undo'));
+  await page.click(b.at('yes'));
   await page.waitForSelector(`${b.at('toast')}:has-text("4 lots removed")`);
   assert.deepEqual((await get(seller, `/shows/${show}`)).lots, []);
   for (const { auction } of lots) await assert.rejects(get(seller, `/auctions/${auction}`), /404/);
