@@ -1,5 +1,6 @@
 // The check that every editor must pass. dev/forms.test.ts fails for a form that no case names as its `source`.
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import * as b from './browser.mjs';
 import { eventually } from './eventually.mjs';
 
@@ -9,6 +10,14 @@ const isObject = (value) => typeof value === 'object' && value !== null;
 export function changedPaths(before, after, path = []) {
   if (!isObject(before) || !isObject(after)) return (before ?? null) === (after ?? null) ? [] : [path.join('.')];
   return Object.keys({ ...before, ...after }).flatMap((key) => changedPaths(before[key], after[key], [...path, key]));
+}
+
+/** Fails if the API's input schema has a field that `record` does not set, so that no test can leave a new one out. */
+export function assertCoversSchema(name, record, except = []) {
+  const { components } = JSON.parse(readFileSync(new URL('../../../../docs/openapi.json', import.meta.url), 'utf8'));
+  const fields = Object.keys(components.schemas[name].properties).filter((field) => !except.includes(field));
+  const unset = fields.filter((field) => !record[field]);
+  assert.deepEqual(unset, [], `the record leaves fields of ${name} at their defaults`);
 }
 
 const enter = (control, value) => (typeof value === 'boolean' ? control.setChecked(value) : control.fill(value));
