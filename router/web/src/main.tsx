@@ -6,6 +6,7 @@ import { reloadWhenBack } from './net/reload';
 import './state/theme';
 import { endCompositionOnSubmit } from './ui/kit/composition';
 import { guardUnsavedForms } from './ui/kit/dialog';
+import { focusInvalidFields } from './ui/kit/invalid';
 import { keepTextTranslatable } from './ui/kit/translatable';
 import './styles/base.css';
 import './styles/frame.css';
@@ -13,6 +14,7 @@ import './styles/frame.css';
 const root = document.getElementById('app');
 keepTextTranslatable();
 guardUnsavedForms();
+focusInvalidFields();
 endCompositionOnSubmit();
 preloadPage();
 const view = location.pathname.startsWith('/payments/')

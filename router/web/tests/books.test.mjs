@@ -153,10 +153,11 @@ async function repay(people) {
   await page.click('[data-decision=debt_paid]');
   await page.fill('[name=amount]', '3.21');
   await page.fill('[name=reason]', 'Bank transfer');
-  await page.keyboard.press('Enter');
+  await page.click(`${b.at('decision')} [type=submit]`);
   assert.match(await page.textContent('#decision-error'), /\$3\.20/);
   await b.shot(page, 'books-decision');
   await page.keyboard.press('Escape');
+  await page.click(b.at('yes'));
   await decide(page, 'charge', 'Return label', '7');
   await decide(page, 'debt_paid', 'Bank transfer', '10');
   await awaitBalance(page, 'owed', 20);

@@ -51,6 +51,8 @@ async function openAndClick({ page }, address, button) {
   await page.click(button);
 }
 
+const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
+
 async function paidOrder() {
   const { id } = await post(sora, '/auctions', LOT);
   await post(sora, `/auctions/${id}/start`);
@@ -149,12 +151,11 @@ describe('forms', { timeout: 400_000 }, () => {
 
   test('the list of disputes follows its badge, and a refund is not called a cancellation', async () => {
     const [first, second] = [await paidOrder(), await paidOrder()];
-    const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
     await report(first);
     await olga.page.goto(url('/staff?tab=disputes'));
     await olga.page.waitForSelector(`[data-dispute="${first}"]`);
     await report(second);
-    await olga.page.waitForSelector('[data-list=disputes][data-badge="2"]', { timeout: 70_000 });
+    await olga.page.waitForSelector('[data-list=disputes][data-badge="2"]');
     await olga.page.waitForSelector(`[data-dispute="${second}"]`);
     await sora.page.goto(url(`/orders/${first}`));
     await step(sora.page, 'refund', 'refund_due');
@@ -462,6 +463,8 @@ describe('forms', { timeout: 400_000 }, () => {
   // Last, because every user must accept the terms from here on.
   test('the terms', async () => {
     const publish = (body) => put(olga, '/admin/site/documents/terms', body);
+    // A route turns the browser's cache off, which would keep the document for a second.
+    await olga.page.route('**/site/documents/*', (route) => route.continue());
     await publish({ en: '1. Be kind.', ko: '1. 친절하세요.' });
     await checkEditor({
       source: 'ui/site/documents.tsx',

@@ -443,6 +443,7 @@ test('a follower is told when the seller goes live, and a report reaches the sta
   assert.match(await staff.textContent(reported), /Narae.*사기 의심.*Finn.*Asks for <cash>/);
   await look(staff, 'reports');
   await staff.click(`${reported} [data-verb=dismiss]`);
+  await staff.click(b.at('yes'));
   await staff.waitForSelector(reported, { state: 'detached' });
   await staff.click('[data-filter=closed]');
   await staff.waitForSelector(reported);

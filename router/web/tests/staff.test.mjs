@@ -93,16 +93,17 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     assert.equal(await ann.page.locator('[data-verb]').count(), 0);
     await find(ann.page, `olga${width}`);
     await ann.page.waitForSelector(b.at('person'));
-    assert.equal(await ann.page.locator('input[name=why], fieldset:enabled').count(), 0);
+    assert.equal(await ann.page.locator('input[name=blocked], fieldset:enabled').count(), 0);
     await openTab(ann.page, 'audit');
     await ann.page.waitForSelector(`${b.at('deeds')} li`);
     await b.shot(ann.page, `staff-auditor-${lang}-${width}`, { fullPage: true });
     await page.uncheck('input[value=bidder]');
     await page.click('form:has(fieldset) button');
     await page.waitForSelector(`${b.at('person')}[data-roles="member seller auditor"]`);
-    await page.fill('input[name=why]', 'sells fakes');
-    await b.enabled(page, 'form:has(input[name=why]) button');
-    await page.press('input[name=why]', 'Enter');
+    await page.fill('input[name=blocked]', 'sells fakes');
+    await b.enabled(page, 'form:has(input[name=blocked]) button');
+    await page.press('input[name=blocked]', 'Enter');
+    await page.click(b.at('yes'));
     await page.waitForSelector(`${b.at('person')}[data-blocked=true]`);
 
     const row = `[data-auction="${auction.id}"]`;
@@ -241,7 +242,8 @@ test('a guest is limited, labelled and banned, and a stricter lot leads them to 
   await signInAs(olga.page, 'olga1280');
   await find(olga.page, leader);
   await olga.page.fill('input[name=reason]', 'poses as the seller');
-  await olga.page.click('[data-verb=ban-guest]');
+  await olga.page.click('[data-verb=ban]');
+  await olga.page.click(b.at('yes'));
   await olga.page.waitForSelector(`${b.at('bidder-record')}[data-banned=true]`);
   await b.shot(olga.page, 'bidders-staff');
 

@@ -10,6 +10,7 @@ import type {
   SiteStatement,
 } from '../core/books';
 import { ask, call } from './api';
+import { ifMatch } from './precondition';
 import type { Hat } from './session';
 
 export type SheetFormat = 'xlsx' | 'csv';
@@ -19,7 +20,7 @@ const EXPORT_TIMEOUT_MS = 900_000;
 
 export const hatFor = (seller: string | undefined): Hat => (seller ? 'bidder' : 'seller');
 
-export const getBalance = (seller: string | undefined, signal: AbortSignal): Promise<SellerBalance> =>
+export const getBalance = (seller: string | undefined, signal?: AbortSignal): Promise<SellerBalance> =>
   ask('get', '/api/v1/balance', {
     query: seller ? { seller } : {},
     hat: hatFor(seller),
@@ -33,11 +34,15 @@ export const getLedgerHead = (seller: string | undefined, signal: AbortSignal): 
   ask('get', '/api/v1/ledger', { query: { limit: 1, ...(seller && { seller }) }, hat: hatFor(seller), signal });
 
 /** Requests with the same `key` change the balance once. */
-export const changeBalance = (id: string, body: BalanceAction, key: string): Promise<SellerBalance> =>
+export const changeBalance = (
+  { seller: id, etag }: SellerBalance,
+  body: BalanceAction,
+  key: string,
+): Promise<SellerBalance> =>
   ask('post', '/api/v1/admin/users/{id}/balance/actions', {
     at: { id },
     body,
-    headers: { 'Idempotency-Key': key },
+    headers: { 'Idempotency-Key': key, ...ifMatch(etag).headers },
     hat: 'bidder',
   });
 

@@ -68,10 +68,10 @@ export function offerPush(): void {
 
 /** No longer. */
 export async function keepQuiet(): Promise<void> {
-  remember(OFF);
-  speaksUp.value = false;
   const key = sessionKey();
   if (key) await hearAway(key, null);
+  remember(OFF);
+  speaksUp.value = false;
 }
 
 /** Keeps it so for whoever is signed in, in their language. */

@@ -38,9 +38,6 @@ export const removeLogo = (): Promise<Site> => ask('delete', '/api/v1/admin/site
 /** Without a `version`, gets the one in force. */
 export const getDocument = (document: DocumentName, version?: number, signal?: AbortSignal): Promise<SiteDocument> =>
   ask('get', '/api/v1/site/documents/{document}', { at: { document }, query: version ? { version } : {}, signal });
-/** The document in force, past any cache. */
-export const getCurrentDocument = (document: DocumentName): Promise<SiteDocument> =>
-  ask('get', '/api/v1/site/documents/{document}', { at: { document }, hat });
 export const publishDocument = (document: DocumentName, body: Schemas['NewDocument'], etag: Etag): Promise<Site> =>
   ask('put', '/api/v1/admin/site/documents/{document}', {
     at: { document },

@@ -156,7 +156,7 @@ function Composer({ room, canModerate, onSend }: { room: Channel; canModerate: b
       {text !== '' && needsName.value && <NamePrompt />}
       {slowS > 0 && <p class="chat-note" data-testid="slow">{t('chat.slow', { s: slowS })}</p>}
       <div class="chat-compose">
-        <form onSubmit={send}>
+        <form data-transient onSubmit={send}>
           <input id="chat-text" class="chat-field" maxLength={MESSAGE_MAX} autocomplete="off" enterkeyhint="send" aria-label={t('room.chatPlaceholder')} placeholder={t('room.chatPlaceholder')}
             value={text} onInput={(event) => setText(event.currentTarget.value)} />
           {/* Cancelling mousedown keeps the focus in the field, and so the keyboard open. */}

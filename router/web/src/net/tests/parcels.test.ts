@@ -33,7 +33,7 @@ const parcel: ParcelDetails = {
   lots: [lot('jar', 'paid'), lot('pot', 'awaiting_payment'), lot('cup', 'paid')],
   address,
 };
-const order = { auction: 'jar', offer: 1, state: 'paid', address };
+const order = { etag: 'read', auction: 'jar', offer: 1, state: 'paid', address };
 const ship = (): Promise<void> => shipParcel(parcel, { carrier: 'UPS', trackingNumber: '12' });
 const STALE = { problem: { code: 'stale' } };
 
@@ -45,7 +45,7 @@ beforeEach(() => {
 it('ships only the lots that were packed', async () => {
   await ship();
   const request = { action: 'ship', carrier: 'UPS', tracking_number: '12', lots: ['jar', 'cup'] };
-  expect(actOnOrder.mock.calls).toEqual([[order, 'seller', request]]);
+  expect(actOnOrder.mock.calls).toEqual([[order, 'seller', request, { etag: 'read' }]]);
 });
 
 it('succeeds without a change if an earlier attempt has shipped the parcel', async () => {

@@ -43,7 +43,7 @@ function NameDialog({ name, onClose }: { name: string; onClose: () => void }): V
   };
   return (
     <Dialog title={t('namePrompt.title')} onClose={onClose} testId="name-dialog">
-      <form class="stack" onSubmit={submit}>
+      <form data-transient class="stack" onSubmit={submit}>
         <label class="field">
           {t('signin.name')}
           <input name="name" autocomplete="nickname" required maxLength={40} defaultValue={name} />

@@ -25,7 +25,7 @@ export function DownloadPanel({ file }: { file: BankFileSummary }): VNode {
     run(async () => saveFile(`${file.id}.${extension}`, await downloadBankFile(file.id, extension, query)));
   };
   return (
-    <form class="panel stack" onSubmit={submit}>
+    <form data-transient class="panel stack" onSubmit={submit}>
       <h3>{t('bankFile.send')}</h3>
       {mayBeUnsent(file) ? (
         <p class="muted">{t('bankFile.send.text')}</p>

@@ -84,7 +84,7 @@ function DownloadForm({ overview }: { overview: Overview }): VNode {
   };
   return (
     <Section title={t('cluster.backup.download')} hint={t('cluster.backup.downloadHint')}>
-      <form class="row" onSubmit={submit}>
+      <form data-transient class="row" onSubmit={submit}>
         <select
           id="backup-shard"
           aria-label={t('cluster.col.shard')}

@@ -24,7 +24,7 @@ export function ConsoleLogin({ denial }: { denial: AdminError }): VNode {
         <p class="muted">{t(hasAccount.value ? 'cluster.login.noRole' : 'cluster.login.text')}</p>
       </div>
       {!hasAccount.value && <Ways />}
-      <form class="field" onSubmit={submit}>
+      <form data-transient class="field" onSubmit={submit}>
         <label for="console-token">{t('cluster.token')}</label>
         <div class="row">
           <input

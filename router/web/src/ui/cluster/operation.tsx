@@ -99,7 +99,7 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
     flow.confirm(plan, force.trim(), isMoving && isPaused && resumeMoves);
   };
   return (
-    <form class="stack" onSubmit={submit} data-step="plan" data-moves={plan.moves.length}>
+    <form data-transient class="stack" onSubmit={submit} data-step="plan" data-moves={plan.moves.length}>
       {flow.state.step === 'plan' && flow.state.hasChanged && (
         <p class="banner warn" role="alert">
           {t('cluster.plan.changed')}
@@ -190,7 +190,7 @@ function RefusedStep({ error, wasSent, ...props }: StepProps & { error: AdminErr
     flow.plan(force.trim());
   };
   return (
-    <form class="stack" onSubmit={submit} data-step="refused">
+    <form data-transient class="stack" onSubmit={submit} data-step="refused">
       <ErrorNote error={error} />
       {wasSent && [0, 504].includes(error.status) && <p class="muted">{t('cluster.refusal.unknown')}</p>}
       {canForce && (

@@ -120,7 +120,7 @@ function MoveForm({ shard }: { shard: Shard }): VNode {
     openOperation({ kind: 'move', shard: shard.id, from: Number(form.get('from')), to: Number(form.get('to')) });
   };
   return (
-    <form class="stack" onSubmit={submit}>
+    <form data-transient class="stack" onSubmit={submit}>
       <div class="field-pair">
         <label class="field">
           {t('cluster.col.from')}

@@ -43,7 +43,7 @@ export function MethodForm({
   };
   if (sdk === null) return <ScriptFailure />;
   return (
-    <form class="stack" onSubmit={submit}>
+    <form data-transient class="stack" onSubmit={submit}>
       {isPayment && (
         <fieldset class="field">
           <legend>{t('payForm.method')}</legend>

@@ -78,17 +78,20 @@ interface ShipFormProps {
 export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
   const [typedCarrier, setTypedCarrier] = useState(parcel.carrier);
   const { isBusy, problem, run } = useSingleAction();
+  // The parcel when the seller began to type. The list may get a new address meanwhile.
+  const [shown, setShown] = useState<ParcelDetails | undefined>(undefined);
   const submit = (event: Event) => {
     const value = submitted(event);
     const shipment = { carrier: carrierName(value('carrier')), trackingNumber: value('tracking') };
     run(async () => {
-      await shipParcel(parcel, shipment);
+      setShown(undefined);
+      await shipParcel(shown ?? parcel, shipment);
       rememberCarrier(shipment.carrier);
       onShipped(shipment);
     });
   };
   return (
-    <form class="parcel-ship" onSubmit={submit}>
+    <form class="parcel-ship" onSubmit={submit} onInput={() => setShown(shown ?? parcel)}>
       <CarrierField
         label={t('order.carrier')}
         country={parcel.address?.country}
@@ -99,6 +102,7 @@ export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
         {t('order.tracking')}
         <input
           name="tracking"
+          data-field="tracking_number"
           maxLength={SHIPMENT_FIELD_MAX}
           autocomplete="off"
           defaultValue={parcel.tracking_number ?? ''}
@@ -107,7 +111,7 @@ export function ParcelShipForm({ parcel, onShipped }: ShipFormProps): VNode {
       <button type="submit" class="button" data-action="ship" aria-disabled={isBusy}>
         {t(isReadyToShip(parcel) ? 'order.action.ship' : 'ui.save')}
       </button>
-      {problem && <ErrorLine text={shipErrorText(problem)} />}
+      {problem && <ErrorLine problem={problem} text={shipErrorText(problem)} />}
     </form>
   );
 }

@@ -92,7 +92,7 @@ function ConsentDialog({ pending, onAccept }: { pending: DocumentRef[]; onAccept
       </div>
       <div class="dialog-body">
         <p class="muted">{t('consent.text', { site: site.value.name })}</p>
-        <form class="stack" onSubmit={submit}>
+        <form data-transient class="stack" onSubmit={submit}>
           {pending.map(({ document, version }) => (
             <div key={document} class="consent-row">
               <label class="check">

@@ -2,14 +2,7 @@
 import type { VNode } from 'preact';
 import { t, when } from '../../i18n';
 import { ignoreNotFound } from '../../net/api';
-import {
-  type DocumentName,
-  getCurrentDocument,
-  getDocument,
-  publishDocument,
-  type SiteDocument,
-  withdrawDocument,
-} from '../../net/site';
+import { type DocumentName, getDocument, publishDocument, type SiteDocument, withdrawDocument } from '../../net/site';
 import { site } from '../../state/branding';
 import { useEditor } from '../../state/editor';
 import { usePaged } from '../../state/paged';
@@ -31,11 +24,21 @@ const UNPUBLISHED: Published = { en: '', ko: '', etag: 'none' };
 
 const toDraft = ({ en, ko }: Published) => ({ en, ko, minor: false });
 
+/** Reads the version in force, which may be newer than the one that this page has heard of. */
+async function loadCurrent(name: DocumentName): Promise<Published> {
+  const current = await getDocument(name).catch(ignoreNotFound);
+  const others = site.value.documents.filter(({ document }) => document !== name);
+  if (current?.version !== versionOf(name))
+    site.value = {
+      ...site.value,
+      documents: current ? [...others, { document: name, version: current.version }] : others,
+    };
+  return current ?? UNPUBLISHED;
+}
+
 export function DocumentPanel({ name }: { name: DocumentName }): VNode {
   const version = versionOf(name);
-  const list = usePaged(async (_, signal) => ({
-    items: [(await getDocument(name, version, signal).catch(ignoreNotFound)) ?? UNPUBLISHED],
-  }));
+  const list = usePaged(async () => ({ items: [await loadCurrent(name)] }));
   const loaded = list.items?.[0];
   return (
     <section class="panel stack" aria-labelledby={`site-${name}`} data-testid={`document-${name}`}>
@@ -56,16 +59,7 @@ export function DocumentPanel({ name }: { name: DocumentName }): VNode {
 }
 
 function DocumentForm({ name, loaded }: { name: DocumentName; loaded: Published }): VNode {
-  const load = async (): Promise<Published> => {
-    const current = await getCurrentDocument(name).catch(ignoreNotFound);
-    const others = site.value.documents.filter(({ document }) => document !== name);
-    site.value = {
-      ...site.value,
-      documents: current ? [...others, { document: name, version: current.version }] : others,
-    };
-    return current ?? UNPUBLISHED;
-  };
-  const editor = useEditor({ record: loaded, toDraft, load });
+  const editor = useEditor({ record: loaded, toDraft, load: () => loadCurrent(name) });
   const { draft } = editor;
   const { version, published_ms: publishedMs } = editor.shown;
   // `maxLength` would cut a pasted text short without a word.
