@@ -64,19 +64,24 @@ async function renameJar({ page }, readLots) {
   await page.waitForSelector(`${row(`${JAR}.`)}:not(:has(${b.at('pre-bid-count')}))`);
 }
 
-async function changeCups({ page }, readLots) {
+async function changeCups({ page }, readLots, changeCupB) {
   await page.fill(b.at('lot-search'), 'cup');
   await page.click(b.at('select-lots'));
   await page.click(b.at('select-all'));
   await look(page, 'selection');
   await page.click('[data-bulk=edit]');
   await page.fill('#f-bulk-start', '12000');
+  await changeCupB();
   await page.click(`${b.at('bulk-edit')} button[type=submit]`);
-  assert.match(await page.textContent(`${b.at('bulk-edit')} [role=alert]`), /1 of 3.*Lot 2: It has a hidden reserve/);
+  assert.match(
+    await page.textContent(`${b.at('bulk-edit')} [role=alert]`),
+    /1 of 3.*Lot 2: It was changed elsewhere.*9,000/,
+  );
   await look(page, 'bulk-edit');
   const prices = (await readLots()).map((lot) => lot.start_price);
-  assert.deepEqual(prices.slice(0, 4), [12_000, 8_000, 12_000, 8_000]);
+  assert.deepEqual(prices.slice(0, 4), [12_000, 9_000, 12_000, 8_000]);
   await page.keyboard.press('Escape');
+  await page.click(b.at('yes'));
   await page.click('[data-bulk=remove]');
   await page.click(b.at('yes'));
   await page.waitForSelector('.queue-bulk', { state: 'detached' });
@@ -100,7 +105,8 @@ test('pre-bids are visible and guarded, and many lots change at once', { timeout
   await seller.page.goto(url(`/studio/shows/${show.id}`));
   await renameJar(seller, readLots);
   await shopper.page.waitForSelector(b.at('has-pre-bid'), { state: 'detached' });
-  await changeCups(seller, readLots);
+  const cupB = { title: 'Cup B', currency: 'KRW', start_price: 9_000, duration_ms: 600_000, version: 1 };
+  await changeCups(seller, readLots, () => post(seller, `/auctions/${show.lots[1].auction}`, cupB, 'PUT'));
 
   await seller.page.goto(url('/studio'));
   await seller.page.fill(b.at('lot-search'), 'cup');

@@ -3,6 +3,9 @@ import { type BidderLevel, levelOf } from './bidders';
 import { parseMoney, plainMoney } from './money';
 import type { Auction } from './types';
 
+/** An auction as its seller reads it. `ownReserve` is undefined only if it has no reserve. */
+export type OwnAuction = Auction & { ownReserve: number | undefined };
+
 export type Preset = 'rush' | 'gentle' | 'soft' | 'fixed';
 /** What moves the clock. */
 type Rules = Pick<Auction, 'rush' | 'soft_close'>;
@@ -138,7 +141,7 @@ export function checkForm(form: Form): { ok: true; body: Body } | { ok: false; w
 }
 
 /** The form as it was for this auction: to put the same up again. */
-export function formOf(auction: Auction): Form {
+export function formOf(auction: OwnAuction): Form {
   const plain = (minor: number | null | undefined) => (minor == null ? '' : plainMoney(minor, auction.currency));
   const rules = ({ rush, soft_close }: Rules) =>
     [rush?.cut_ppm_max, rush?.cut_per_raise_ppm, rush?.floor_ms, soft_close?.window_ms, soft_close?.reset_to_ms, soft_close?.extensions_max].join();
@@ -146,7 +149,7 @@ export function formOf(auction: Auction): Form {
   return {
     title: auction.title, description: auction.description, currency: auction.currency, start: plain(auction.start_price), step: plain(auction.increments[0]?.[1]),
     ladder: auction.increments.slice(1).map(([from, step]) => ({ from: plain(from), step: plain(step) })),
-    reserve: plain(auction.reserve?.amount), buyNow: plain(auction.buy_now), durationMs: auction.duration_ms, preset: preset ?? 'own',
+    reserve: plain(auction.ownReserve), buyNow: plain(auction.buy_now), durationMs: auction.duration_ms, preset: preset ?? 'own',
     ...(!preset && { rules: { rush: auction.rush ?? null, soft_close: auction.soft_close ?? null } }),
     level: levelOf(auction), pauseWithoutStream: auction.pause_without_stream, approval: auction.approval,
   };

@@ -1,8 +1,10 @@
 /** API calls with which a seller lists, edits and runs auctions. */
-import type { paths } from '../core/openapi';
+import type { OwnAuction } from '../core/draft';
+import type { components, paths } from '../core/openapi';
 import type { Auction } from '../core/types';
-import { ask } from './api';
+import { ask, getAuction } from './api';
 import type { Body } from './client';
+import { ifMatch } from './precondition';
 import type { Hat as SessionRole } from './session';
 
 export type Draft = Body<paths['/api/v1/auctions']['post']>;
@@ -45,27 +47,46 @@ export const listEnded = async (limit: number, signal: AbortSignal, seller: stri
 
 export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });
 
-/** `version` is that of the auction as it was edited. */
-export const editAuction = (id: string, version: number, draft: Draft) =>
-  ask('put', '/api/v1/auctions/{id}', { at: { id }, body: { ...draft, version }, hat: 'seller' });
+export type OwnReserve = components['schemas']['OwnReserve'];
+
+export const getReserve = (id: string, signal?: AbortSignal): Promise<OwnReserve> =>
+  ask('get', '/api/v1/auctions/{id}/reserve', { at: { id }, hat: 'seller', signal });
+
+/** Fails rather than omit a reserve. If an edit comes between the two reads, the version is outdated and saves nothing. */
+export async function getOwnAuction(id: string): Promise<OwnAuction> {
+  const auction = await getAuction(id, 'seller');
+  const reserve = auction.reserve_met == null ? undefined : await getReserve(id);
+  return { ...auction, ownReserve: reserve?.amount ?? undefined };
+}
+
+/** Replaces the version that `shown` has. */
+export async function editAuction(shown: OwnAuction, draft: Draft): Promise<OwnAuction> {
+  const body = { ...draft, relist_of: shown.relist_of ?? null };
+  const at = { id: shown.id };
+  const saved = await ask('put', '/api/v1/auctions/{id}', { at, body, hat: 'seller', ...ifMatch(shown.version) });
+  return { ...saved, ownReserve: draft.reserve ?? undefined };
+}
 
 export const schedule = (id: string, start_at_ms: number) =>
   ask('post', '/api/v1/auctions/{id}/schedule', { at: { id }, body: { start_at_ms }, hat: 'seller' });
 
 /** Only a draft can be deleted. */
-export const deleteAuction = (id: string) => ask('delete', '/api/v1/auctions/{id}', { at: { id }, hat: 'seller' });
+export const deleteAuction = (id: string, version?: number) =>
+  ask('delete', '/api/v1/auctions/{id}', { at: { id }, hat: 'seller', ...ifMatch(version) });
 
 export type SellerVerb = 'start' | 'pause' | 'resume' | 'extend' | 'cancel';
 
 export const command = (id: string, verb: SellerVerb, body: Record<string, unknown> = {}) =>
   ask('post', `/api/v1/auctions/{id}/${verb}`, { at: { id }, body: body as never, hat: 'seller' });
 
+export type Gallery = components['schemas']['Gallery'];
+
 /** The seller also gets the media that are not ready. */
-export const listMedia = async (id: string, hat?: SessionRole, signal?: AbortSignal) =>
-  (await ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, ...(hat && { hat }) })).items;
+export const getGallery = (id: string, signal?: AbortSignal): Promise<Gallery> =>
+  ask('get', '/api/v1/auctions/{id}/media', { at: { id }, signal, hat: 'seller' });
 
-export const arrangeMedia = async (id: string, ids: string[]) =>
-  (await ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller' })).items;
+export const arrangeMedia = (id: string, ids: string[], etag: Gallery['etag']): Promise<Gallery> =>
+  ask('put', '/api/v1/auctions/{id}/media', { at: { id }, body: { ids }, hat: 'seller', ...ifMatch(etag) });
 
-export const deleteMedia = async (id: string, media: string) =>
-  (await ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media }, hat: 'seller' })).items;
+export const deleteMedia = (id: string, media: string): Promise<Gallery> =>
+  ask('delete', '/api/v1/auctions/{id}/media/{media}', { at: { id, media }, hat: 'seller' });

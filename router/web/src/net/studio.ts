@@ -6,7 +6,8 @@ import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
 import type { Auction } from '../core/types';
 import { ask } from './api';
-import { listAuctions } from './listings';
+import { listAuctions, type OwnReserve } from './listings';
+import { ifMatch } from './precondition';
 
 export interface ShowDetails {
   title: string;
@@ -17,11 +18,17 @@ export interface ShowDetails {
   bidder_level?: BidderLevel;
   category?: string;
 }
+/** A show, with the version of the queue that the seller saw. */
+export type ShownQueue = Pick<Show, 'id' | 'queue_etag'>;
+
 const hat = 'seller';
 
 export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });
-export const editShow = (id: string, body: ShowDetails): Promise<Show> =>
-  ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat });
+export const getOwnShow = (id: string): Promise<Show> => ask('get', '/api/v1/shows/{id}', { at: { id }, hat });
+export const editShow = ({ id, etag }: Show, body: ShowDetails): Promise<Show> =>
+  ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat, ...ifMatch(etag) });
+export const listReserves = async (id: string, signal: AbortSignal): Promise<Record<string, OwnReserve>> =>
+  (await ask('get', '/api/v1/shows/{id}/reserves', { at: { id }, hat, signal })).lots;
 export const getShowSchedule = (id: string, signal: AbortSignal): Promise<components['schemas']['ShowSchedule']> =>
   ask('get', '/api/v1/shows/{id}/schedule', { at: { id }, signal });
 export const endShow = (id: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/end', { at: { id }, hat });
@@ -38,8 +45,8 @@ export const startLot = (id: string, lot: string): Promise<Show> =>
 export const startLotWith = (id: string, lot: string, body: components['schemas']['OpeningTerms']): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lots/{lot}/start-with', { at: { id, lot }, body, hat });
 /** `null` returns to the assigned number. */
-export const labelLot = (id: string, lot: string, label: string | null): Promise<Show> =>
-  ask('put', '/api/v1/shows/{id}/lots/{lot}/label', { at: { id, lot }, body: { label }, hat });
+export const labelLot = ({ id, queue_etag }: ShownQueue, lot: string, label: string | null): Promise<Show> =>
+  ask('put', '/api/v1/shows/{id}/lots/{lot}/label', { at: { id, lot }, body: { label }, hat, ...ifMatch(queue_etag) });
 /** The show's open rehearsal, which the first call creates. */
 export const rehearseShow = (id: string): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/rehearsal', { at: { id }, hat });
@@ -56,8 +63,8 @@ export const removeLot = (id: string, lot: string): Promise<Show> =>
 export const removeLots = (id: string, lots: string[], deleteDrafts = false): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lot-removals', { at: { id }, body: { lots, delete_drafts: deleteDrafts }, hat });
 /** Moves these lots to the front of the queue, in this order. */
-export const reorderLots = (id: string, order: string[]): Promise<Show> =>
-  ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat });
+export const reorderLots = ({ id, queue_etag }: ShownQueue, order: string[]): Promise<Show> =>
+  ask('put', '/api/v1/shows/{id}/lots', { at: { id }, body: { order }, hat, ...ifMatch(queue_etag) });
 export const changeLot = (id: string, lot: string, action: 'skip' | 'requeue' | 'relist'): Promise<Show> =>
   ask('post', `/api/v1/shows/{id}/lots/{lot}/${action}`, { at: { id, lot }, hat });
 
@@ -68,6 +75,12 @@ export async function countPreBids(
 ): Promise<Record<string, number>> {
   const query = { ...(lot && { lot }) };
   return (await ask('get', '/api/v1/shows/{id}/pre-bids', { at: { id }, query, hat, ...options })).counts;
+}
+
+/** The number of pre-bids on these lots together. */
+export async function sumPreBids(id: string, lots: readonly string[]): Promise<number> {
+  const counts = await countPreBids(id);
+  return lots.reduce((sum, lot) => sum + (counts[lot] ?? 0), 0);
 }
 
 /** The currency of each of the seller's recent listings, or of none if they cannot be listed. */

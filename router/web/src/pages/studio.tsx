@@ -18,6 +18,7 @@ import { lazy } from '../ui/kit/lazy';
 import { StudioHome } from '../ui/studio/home';
 import { ListingForm } from '../ui/studio/listingform';
 import { MediaPicker } from '../ui/studio/media';
+import { photosOfLot } from '../ui/studio/sharedmedia';
 import { StudioWelcome } from '../ui/studio/welcome';
 import '../styles/studio.css';
 import '../styles/studio-live.css';
@@ -47,9 +48,10 @@ function NewListing(): VNode {
   }, []);
   const draft = useListingDraft(original?.id ?? 'new', DEFAULT_DURATION_MS, original && formOf(original));
   const create = async (body: Body) => {
+    const files = original && draft.files.length === 0 ? await photosOfLot(original.id) : draft.files;
     const { id } = await createAuction({ ...body, ...(original && { relist_of: original.id }) });
     rememberCurrency(body.currency);
-    void startUploads(id, draft.files);
+    void startUploads(id, files);
     draft.reset();
     navigate(href({ page: 'studio', id }), { replace: true });
   };
@@ -57,7 +59,7 @@ function NewListing(): VNode {
     <div class="studio-new">
       <a class="back" href="/studio"><Back />{t('studio.title')}</a>
       <h1 tabIndex={-1}>{t('studio.new')}</h1>
-      <ListingForm form={draft.form} onChange={draft.setForm} original={original} media={<MediaPicker files={draft.files} onChange={draft.setFiles} />} submitLabel="studio.create" onSubmit={create} />
+      <ListingForm form={draft.form} onChange={draft.setForm} media={<MediaPicker original={original?.id} files={draft.files} onChange={draft.setFiles} />} submitLabel="studio.create" onSubmit={create} />
     </div>
   );
 }

@@ -1,7 +1,7 @@
 /** Adds new lots to a show, on behalf of a form or an import. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Body } from '../core/draft';
-import { type Item, planLots } from '../core/import/plan';
+import { type Item, itemIndexes, planLots } from '../core/import/plan';
 import { BATCH_LOTS, LotSubmission, type SubmissionPorts } from '../core/import/submit';
 import { isRehearsal } from '../core/show';
 import { problemOf } from '../net/api';
@@ -32,6 +32,7 @@ const portsOf = (room: ShowRoom): SubmissionPorts<File> => ({
     return (await withinRateLimit(() => createDraft(draft, key))).id;
   },
   queue: async (lots) => room.changed(await withinRateLimit(() => addLots(room.id, lots))),
+  isRefusal: (caught) => problemOf(caught).status === 422 && problemOf(caught).field != null,
   upload: enqueueUploads,
 });
 
@@ -48,11 +49,17 @@ function discard(submission: LotSubmission<File> | undefined): void {
   for (const id of submission?.unqueued ?? []) void deleteAuction(id).catch(() => undefined);
 }
 
+export interface AddedLots {
+  count: number;
+  /** The errors of the items that were left out because of one of their fields, by index. */
+  refusals: Map<number, unknown>;
+}
+
 export interface LotAdder {
   /** How many lots of an unfinished submission are in the show. */
   added: number;
-  /** After a failure, calling it with the same items resumes. Resolves to the number of lots that were added. */
-  add: (items: readonly Item<File>[]) => Promise<number>;
+  /** After a failure, calling it with the same items resumes. */
+  add: (items: readonly Item<File>[]) => Promise<AddedLots>;
 }
 
 /**
@@ -70,7 +77,7 @@ export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void):
     },
     [unmounted],
   );
-  const add = async (items: readonly Item<File>[]): Promise<number> => {
+  const add = async (items: readonly Item<File>[]): Promise<AddedLots> => {
     const terms = JSON.stringify(items.map((item) => ({ ...item, files: item.files.map(({ name }) => name) })));
     const resumed = failed.current?.terms === terms ? failed.current.submission : undefined;
     if (!resumed) discard(failed.current?.submission);
@@ -90,8 +97,10 @@ export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void):
       throw caught;
     }
     setAdded(0);
-    if (items[0]) rememberCurrency(items[0].body.currency);
-    return submission.added;
+    if (items[0] && submission.added > 0) rememberCurrency(items[0].body.currency);
+    const itemOf = itemIndexes(items);
+    const refusals = new Map([...submission.refusals].map(([lot, error]) => [itemOf[lot] ?? 0, error]));
+    return { count: submission.added, refusals };
   };
   return { added, add };
 }

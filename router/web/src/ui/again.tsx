@@ -1,22 +1,20 @@
 /** Puts an item up again that nobody has: the form for a new auction begins with what the old one was. */
 import { useState } from 'preact/hooks';
-import type { Auction, Problem } from '../core/types';
+import type { Problem } from '../core/types';
 import { reason, t } from '../i18n';
-import { getAuction, problemOf } from '../net/api';
+import { problemOf } from '../net/api';
+import { getOwnAuction } from '../net/listings';
 import { again } from '../state/again';
 import { navigate } from '../state/navigation';
 
-/** `known`: as a page has it already, should the node not answer. */
-export function Again({ id, known }: { id: string; known?: Auction }) {
+export function Again({ id }: { id: string }) {
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const put = async () => {
     setProblem(undefined);
     try {
-      // As it is now: while it ran its reserve was secret.
-      again.value = await getAuction(id, 'seller');
+      again.value = await getOwnAuction(id);
     } catch (caught) {
-      if (!known) return setProblem(problemOf(caught));
-      again.value = known;
+      return setProblem(problemOf(caught));
     }
     navigate('/studio?new=listing');
   };

@@ -1,7 +1,7 @@
 /** Carries what a seller or their moderators do in one room over to the seller's other rooms. */
-import type { House as ChatSettings } from '../core/types';
+import type { Auction, House as ChatSettings } from '../core/types';
 import { t, withStrings } from '../i18n';
-import { chatRules, letIn as setBidderStatus, orderChat as moderateChat, problemOf } from '../net/api';
+import { chatRules, letIn as setBidderStatus, orderChat as moderateChat, problemOf, removeBids } from '../net/api';
 import { changeSellerList, type ListChange } from '../net/moderation';
 import type { Hat as SessionRole } from '../net/session';
 import { toast } from './kit/toast';
@@ -41,6 +41,32 @@ export async function ban(room: Channel, who: string): Promise<void> {
   // The room refuses if it has closed, its list is full or staff have banned the user. The seller's list still applies.
   await Promise.allSettled([inRoom]);
   if (!(await carryOver(room, { list: 'barred', value: who, listed: true }))) await inRoom;
+}
+
+/** Tries the removal first, because a seller cannot ban a user whom staff have already banned. */
+async function removeLead(lot: string, bidder: string): Promise<void> {
+  try {
+    await removeBids(lot, bidder);
+  } catch (caught) {
+    if (problemOf(caught).code !== 'wrong_phase') throw caught;
+    await setBidderStatus(lot, bidder, { status: 'barred' });
+    await removeBids(lot, bidder);
+  }
+}
+
+/** Bans a lot's leader from all of its seller's rooms, and removes their bids. One who was outbid meanwhile is only banned. */
+export async function banAndRemove({ id, seller }: Auction, bidder: string): Promise<void> {
+  try {
+    await removeLead(id, bidder);
+  } catch (caught) {
+    if (problemOf(caught).code !== 'stale') throw caught;
+    await withStrings(Promise.resolve(), 'moderation');
+    if (!(await changeInAllRooms(seller, { list: 'barred', value: bidder, listed: true }, 'seller'))) {
+      await setBidderStatus(id, bidder, { status: 'barred' });
+    }
+    return toast(t('ban.noLongerLeads'));
+  }
+  await changeInAllRooms(seller, { list: 'barred', value: bidder, listed: true }, 'seller');
 }
 
 /** Blocks or unblocks a word, and returns the room's settings. */

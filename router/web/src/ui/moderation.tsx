@@ -1,7 +1,7 @@
 /** The dialogs in which sellers and moderators moderate a chat. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ChatLine, House } from '../core/types';
+import type { Auction, ChatLine, House } from '../core/types';
 import { t, when } from '../i18n';
 import { type ChatOrder, chatRules, listNames, orderChat } from '../net/api';
 import { type MessageRef, moderateMessage, removeMessages, wipeMessage } from '../net/removals';
@@ -9,11 +9,13 @@ import { isModerator as isStaff } from '../net/session';
 import { useAction } from '../state/action';
 import type { Channel } from '../state/channel';
 import { findNames } from '../state/names';
-import { ban, setModerator, setWord } from './carryover';
+import type { Room } from '../state/room';
+import type { ShowRoom } from '../state/show';
+import { ban, banAndRemove, setModerator, setWord } from './carryover';
 import { Close } from './icons';
-import { Dialog } from './kit/dialog';
+import { confirmAction, Dialog } from './kit/dialog';
 import { GuardedButton } from './kit/guarded';
-import { ErrorLine } from './kit/states';
+import { ErrorLine, WarningBanner } from './kit/states';
 import { personName } from './log';
 import { Moderators } from './prepare/moderators';
 
@@ -176,6 +178,13 @@ interface LineActionsProps {
   onClose: () => void;
 }
 
+/** The room's running auction, if this user leads it. */
+function auctionLedBy(room: Channel, user: string): Auction | undefined {
+  const lot = 'lot' in room ? (room as ShowRoom).lot.value : (room as Room);
+  const auction = lot?.auction.value;
+  return auction?.leader === user && auction.phase !== 'closed' ? auction : undefined;
+}
+
 export function LineActions({ room, line, canBan, onWiped, onClose }: LineActionsProps): VNode {
   const [removes, setRemoves] = useState(false);
   const [run, error] = useRequest();
@@ -187,6 +196,11 @@ export function LineActions({ room, line, canBan, onWiped, onClose }: LineAction
   const removeAll = () => removeMessages(room.id, line, room.hat);
   // The sanction comes first, so that the user cannot post after the removal.
   const sanction = (request: Promise<unknown>) => run((removes ? request.then(removeAll) : request).then(onClose));
+  const led = auctionLedBy(room, from);
+  const confirmRemoval = (auction: Auction) =>
+    confirmAction({ title: t('ban.removeBids'), text: t('ban.removeBidsText'), yes: t('ban.removeBids') }, () =>
+      sanction(banAndRemove(auction, from)),
+    );
   return (
     <Dialog title={name || t('person.member')} onClose={onClose}>
       <p class="muted">{text}</p>
@@ -226,8 +240,19 @@ export function LineActions({ room, line, canBan, onWiped, onClose }: LineAction
             {t('chat.quiet', { min: MUTE_MINUTES })}
           </GuardedButton>
         )}
+        {canBan && led && <WarningBanner text={t('ban.stillLeads')} />}
+        {canBan && led && room.me.value?.id === led.seller && (
+          <GuardedButton class="button danger" data-order="remove-bids" onClick={() => confirmRemoval(led)}>
+            {t('ban.removeBids')}
+          </GuardedButton>
+        )}
         {isOther && canBan && (
-          <GuardedButton class="button danger" data-order="bar" onClick={() => sanction(ban(room, from))}>
+          <GuardedButton
+            meaning={led?.id}
+            class="button danger"
+            data-order="bar"
+            onClick={() => sanction(ban(room, from))}
+          >
             {t(room.me.value?.id === room.seller.value ? 'lists.banEverywhere' : 'chat.banUser')}
           </GuardedButton>
         )}

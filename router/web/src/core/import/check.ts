@@ -17,14 +17,28 @@ export type CellError =
   | 'currency'
   | 'label'
   | 'labelInFile'
-  | 'labelInShow';
+  | 'labelInShow'
+  | 'tooLow'
+  | 'tooHigh'
+  | 'refused';
 export type CellErrors = Partial<Record<Column, CellError>>;
-export type CheckedRow = { ok: true; body: Body; quantity: number; label?: string } | { ok: false; errors: CellErrors };
+export type CheckedRow =
+  | { ok: true; body: Body; quantity: number; label?: string }
+  | { ok: false; errors: CellErrors; limit?: { amount: number; currency: string } };
+
+/** Why the server refuses a lot, as in its problem: the field, and the bound that it violates. */
+export interface FieldRefusal {
+  field?: string | null;
+  minimum?: number | null;
+  limit?: number | null;
+}
 
 export interface ImportRules {
   /** The values of absent columns and of blank optional cells. */
   defaults: Form;
   currencies: readonly string[];
+  /** The prices that the card processor can charge, by currency. */
+  priceLimits?: Record<string, { minimum: number; maximum: number }> | undefined;
 }
 
 const LOT_DURATION_MIN_MS = 10_000;
@@ -72,7 +86,34 @@ function readAmounts(cells: Cells, form: Form, errors: CellErrors): void {
   if (cells.start !== undefined && optional(cells.start) === '') errors.start = 'missing';
 }
 
-export function checkRow(cells: Cells, { defaults, currencies }: ImportRules): CheckedRow {
+const COLUMNS_BY_FIELD = new Map<string, Column>([
+  ['start_price', 'start'],
+  ['increments', 'step'],
+  ['reserve', 'reserve'],
+  ['buy_now', 'buyNow'],
+  ['duration_ms', 'duration'],
+  ['currency', 'currency'],
+  ['description', 'description'],
+]);
+
+/** Marks the cell that a refusal names, or else the title. */
+export function refusedRow({ currency }: Body, { field, minimum, limit }: FieldRefusal): CheckedRow {
+  const column = COLUMNS_BY_FIELD.get(field ?? '') ?? 'title';
+  const amount = minimum ?? limit;
+  if (amount == null || !['start', 'reserve', 'buyNow'].includes(column))
+    return { ok: false, errors: { [column]: 'refused' } };
+  return { ok: false, errors: { [column]: minimum == null ? 'tooHigh' : 'tooLow' }, limit: { amount, currency } };
+}
+
+/** A reserve below the start price has no effect, so only the start price has a minimum. */
+function priceRefusal(body: Body, limits: ImportRules['priceLimits']): FieldRefusal | undefined {
+  const { minimum = 0, maximum = Infinity } = limits?.[body.currency] ?? {};
+  if (body.start_price < minimum) return { field: 'start_price', minimum };
+  const field = (['start_price', 'reserve', 'buy_now'] as const).find((price) => (body[price] ?? 0) > maximum);
+  return field && { field, limit: maximum };
+}
+
+export function checkRow(cells: Cells, { defaults, currencies, priceLimits }: ImportRules): CheckedRow {
   const errors: CellErrors = {};
   const currency =
     optional(cells.currency) === ''
@@ -98,5 +139,6 @@ export function checkRow(cells: Cells, { defaults, currencies }: ImportRules): C
   if (!checked.ok && checked.wrong.step) errors.step ??= 'step';
   if (!checked.ok && checked.wrong.buyNow && !errors.start) errors.buyNow ??= 'buyNow';
   if (!checked.ok || quantity === undefined || Object.keys(errors).length > 0) return { ok: false, errors };
-  return { ok: true, body: checked.body, quantity };
+  const refusal = priceRefusal(checked.body, priceLimits);
+  return refusal ? refusedRow(checked.body, refusal) : { ok: true, body: checked.body, quantity };
 }

@@ -47,6 +47,10 @@ export function copyLabel(label: string, number: number, quantity: number): stri
   return /[a-z]$/i.test(label) ? `${label}-${number}` : label + letters(number - 1).toLowerCase();
 }
 
+/** For each lot of the plan, the index of its item. */
+export const itemIndexes = (items: readonly { quantity: number }[]): number[] =>
+  items.flatMap(({ quantity }, index) => Array.from({ length: quantity }, () => index));
+
 export function planLots<F>(items: readonly Item<F>[]): PlannedLot<F>[] {
   const lots: PlannedLot<F>[] = [];
   for (const { body, quantity, label, files, mediaOf } of items) {

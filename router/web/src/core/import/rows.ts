@@ -45,11 +45,19 @@ const photoKey = (path: string): string => titleOf(path.trim().split(/[\\/]/).at
 export const rowsOfPhotos = (photos: readonly { name: string }[]): LotRow[] =>
   photos.map(({ name }, index) => ({ line: index + 1, cells: { title: titleOf(name) }, isShifted: false }));
 
+const photoNames = (named: string): string[] => named.split(/[,;|\n]/);
+
+/** The files that a row names, but that `match` does not find. */
+export const missingPhotos = ({ photos = '' }: Cells, match: (cells: Cells) => unknown[]): string[] =>
+  photoNames(photos)
+    .map((name) => name.trim())
+    .filter((name) => name !== '' && match({ photos: name }).length === 0);
+
 /** A function that finds the photos that a row names or, if it names none, the one that is called like its title. */
 export function photoMatcher<F extends { name: string }>(photos: readonly F[]): (cells: Cells) => F[] {
   const byKey = new Map(photos.map((photo) => [photoKey(photo.name), photo]));
   return ({ photos: named, title = '' }) => {
-    const keys = named ? named.split(/[,;|\n]/).map(photoKey) : [title.toLowerCase()];
+    const keys = named ? photoNames(named).map(photoKey) : [title.toLowerCase()];
     return [...new Set(keys)].flatMap((key) => byKey.get(key) ?? []);
   };
 }

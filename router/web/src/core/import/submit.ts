@@ -1,4 +1,7 @@
-/** Creates planned lots and queues them in order. After a failure it resumes, and creates no lot twice. */
+/**
+ * Creates planned lots and queues them in order. After a failure it resumes, and creates no lot twice.
+ * A lot whose fields are refused is left out, and does not stop the others.
+ */
 import type { Body } from '../draft';
 import { freshId } from '../names';
 import type { PlannedLot } from './plan';
@@ -19,12 +22,18 @@ export interface SubmissionPorts<F> {
   createDraft: (body: Body, key: string) => Promise<string>;
   /** Ignores lots that the show already has. */
   queue: (lots: QueuedLot[]) => Promise<void>;
+  /** Whether `createDraft` failed because of a field of that lot. */
+  isRefusal?: (caught: unknown) => boolean;
   upload: (auction: string, files: readonly F[]) => void;
 }
 
 export class LotSubmission<F> {
   /** How many lots are in the show. */
   added = 0;
+  /** The errors of the lots that were left out, by their index in the plan. */
+  readonly refusals = new Map<number, unknown>();
+  /** The lots before this index are in the show, or refused. */
+  #next = 0;
   readonly #lots: (PlannedLot<F> & { key: string; id?: string })[];
 
   constructor(plan: readonly PlannedLot<F>[]) {
@@ -37,30 +46,35 @@ export class LotSubmission<F> {
 
   /** The drafts that were created, but may not have reached the show. */
   get unqueued(): string[] {
-    return this.#lots.slice(this.added).flatMap(({ id }) => id ?? []);
+    return this.#lots.slice(this.#next).flatMap(({ id }) => id ?? []);
   }
 
   /** Stops before the next batch once `signal` is aborted. */
   async run(ports: SubmissionPorts<F>, onProgress: (added: number) => void, signal?: AbortSignal): Promise<void> {
-    while (this.added < this.total) {
+    while (this.#next < this.total) {
       if (signal?.aborted) return;
-      const batch = this.#lots.slice(this.added, this.added + BATCH_LOTS);
+      const batch = this.#lots.slice(this.#next, this.#next + BATCH_LOTS);
       for (let start = 0; start < batch.length; start += CONCURRENT_DRAFTS) {
         const results = await Promise.allSettled(
           batch.slice(start, start + CONCURRENT_DRAFTS).map(async (lot) => {
             lot.id ??= await ports.createDraft(lot.body, lot.key);
           }),
         );
-        for (const result of results) if (result.status === 'rejected') throw result.reason;
+        for (const [offset, result] of results.entries()) {
+          if (result.status === 'fulfilled') this.refusals.delete(this.#next + start + offset);
+          else if (ports.isRefusal?.(result.reason)) this.refusals.set(this.#next + start + offset, result.reason);
+          else throw result.reason;
+        }
       }
-      await ports.queue(
-        batch.map(({ id = '', label, mediaOf }) => {
-          const source = typeof mediaOf === 'number' ? this.#lots[mediaOf]?.id : mediaOf;
-          return { auction: id, ...(label && { label }), ...(source !== undefined && { media_of: source }) };
-        }),
-      );
-      for (const { id = '', files } of batch) if (files.length > 0) ports.upload(id, files);
-      this.added += batch.length;
+      const created = batch.filter(({ id }) => id !== undefined);
+      const queued = created.map(({ id = '', label, mediaOf }) => {
+        const source = typeof mediaOf === 'number' ? this.#lots[mediaOf]?.id : mediaOf;
+        return { auction: id, ...(label && { label }), ...(source !== undefined && { media_of: source }) };
+      });
+      if (queued.length > 0) await ports.queue(queued);
+      for (const { id = '', files } of created) if (files.length > 0) ports.upload(id, files);
+      this.#next += batch.length;
+      this.added += created.length;
       onProgress(this.added);
     }
   }

@@ -4,7 +4,7 @@ import { type CheckedRow, checkRow, parseDuration } from '../import/check';
 import { rowChecker } from '../import/labels';
 import type { Cells } from '../import/names';
 import { planLots } from '../import/plan';
-import { photoMatcher } from '../import/rows';
+import { missingPhotos, photoMatcher } from '../import/rows';
 import { LotSubmission, type QueuedLot, type SubmissionPorts } from '../import/submit';
 
 const CURRENCIES = ['KRW', 'USD', 'EUR'];
@@ -13,6 +13,19 @@ const check = (cells: Cells): CheckedRow =>
   checkRow({ title: 'Mug', ...cells }, { defaults: blankForm('KRW', 30_000), currencies: CURRENCIES });
 
 describe('a sheet', () => {
+  it.each<[Cells, object]>([
+    [{ start: '10' }, { errors: { start: 'tooLow' }, limit: { amount: 100, currency: 'KRW' } }],
+    [{ start: '100', reserve: '10' }, { ok: true }],
+    [
+      { start: '100', buyNow: '9001' },
+      { errors: { buyNow: 'tooHigh' }, limit: { amount: 9_000 } },
+    ],
+  ])('checks %j against what a card can be charged', (cells, expected) => {
+    const priceLimits = { KRW: { minimum: 100, maximum: 9_000 } };
+    const rules = { defaults: blankForm('KRW', 30_000), currencies: CURRENCIES, priceLimits };
+    expect(checkRow({ title: 'Mug', ...cells }, rules)).toMatchObject(expected);
+  });
+
   it('gives a row in yen that has no prices amounts that suit the yen', () => {
     const rules = { defaults: blankForm('USD', 30_000), currencies: ['USD', 'JPY'] };
     expect(checkRow({ title: 'Mug', currency: 'JPY' }, rules)).toMatchObject({
@@ -72,6 +85,7 @@ describe('a row', () => {
     const match = photoMatcher([front, back, bowl]);
     expect(match({ photos: 'C:\\photos\\img_2.png; IMG_1' })).toEqual([back, front]);
     expect(match({ title: '찻 잔', photos: '' })).toEqual([bowl]);
+    expect(missingPhotos({ photos: 'img_1.jpg, lid.jpg;' }, match)).toEqual(['lid.jpg']);
   });
 });
 
@@ -159,4 +173,23 @@ it('resumes after lost responses without creating, queueing or uploading anythin
   await run();
   expect([...queue.keys()]).toEqual(Array.from({ length: 60 }, (_, index) => `Mug #${index + 1}`));
   expect([drafts.size, queue.get('Mug #60')?.media_of, uploaded]).toEqual([60, 'Mug #1', ['Mug #1']]);
+});
+
+it('leaves out a refused lot, and adds the others once although a response is lost', async () => {
+  const [queued, refusal] = [new Set<string>(), new Error('refused')];
+  let losses = 1;
+  const ports: SubmissionPorts<string> = {
+    createDraft: ({ title }) => (title === 'Lot 3' ? Promise.reject(refusal) : Promise.resolve(title)),
+    isRefusal: (caught) => caught === refusal,
+    queue: async (lots) => {
+      for (const { auction } of lots) queued.add(auction);
+      if (queued.has('Lot 29') && losses-- > 0) throw new Error('lost');
+    },
+    upload: () => undefined,
+  };
+  const items = Array.from({ length: 30 }, (_, index) => ({ body: body(`Lot ${index}`), quantity: 1, files: [] }));
+  const submission = new LotSubmission<string>(planLots(items));
+  await expect(submission.run(ports, () => undefined)).rejects.toThrow('lost');
+  await submission.run(ports, () => undefined);
+  expect([submission.added, queued.size, [...submission.refusals]]).toEqual([29, 29, [[3, refusal]]]);
 });

@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Body } from '../draft';
-import { discardedPreBids, withChange } from '../lotedits';
+import { type Body, checkForm, formOf, type OwnAuction } from '../draft';
+import { discardedPreBids, keepUntouched, replacesUnseen, withChange } from '../lotedits';
 import { searchLots } from '../lotsearch';
-import type { Auction } from '../types';
 
 const LOTS = [
   { number: 5, title: 'Café cup, 1957' },
@@ -59,7 +58,7 @@ const TERMS = {
   guests: true,
   pause_without_stream: true,
 } satisfies Body;
-const CUP = { ...TERMS, approval: false } as Auction;
+const CUP = { ...TERMS, approval: false } as OwnAuction;
 
 test('a bulk change replaces its fields and nothing else', () => {
   expect(withChange(CUP, { start: '12.50', durationMs: 60_000 })).toEqual({
@@ -68,7 +67,23 @@ test('a bulk change replaces its fields and nothing else', () => {
     duration_ms: 60_000,
   });
   expect(withChange(CUP, { start: '91' })).toBe('buyNow');
-  expect(withChange({ ...CUP, reserve_met: false }, { durationMs: 60_000 })).toBe('reserve');
+  expect(withChange({ ...CUP, ownReserve: 7_000 }, { durationMs: 60_000 })).toMatchObject({ reserve: 7_000 });
+});
+
+test('an edit keeps the spaces of an untouched text, and gives a lot no bidder level', () => {
+  const checked = checkForm({ ...formOf(CUP), title: 'Mug ' });
+  const edited = checked.ok && keepUntouched(CUP, checked.body);
+  expect(edited).toEqual({ ...TERMS, title: 'Mug' });
+  expect(discardedPreBids(CUP, { ...TERMS, ...edited, title: CUP.title })).toBe('none');
+});
+
+const terms = (start_price: number, duration_ms = 10) => ({ start_price, duration_ms });
+
+test('a bulk change may replace only the terms that the list showed', () => {
+  expect(replacesUnseen(terms(1), terms(1), terms(3))).toBe(false);
+  expect(replacesUnseen(terms(1), terms(2), terms(3))).toBe(true);
+  expect(replacesUnseen(terms(1), terms(3), terms(3))).toBe(false);
+  expect(replacesUnseen(terms(1), terms(1, 20), terms(3, 20))).toBe(false);
 });
 
 test.each<[Partial<Body>, string]>([

@@ -18,12 +18,16 @@ export const prepare = {
   'prepare.addAnother': 'Save and add another',
   'prepare.added': 'Added “{title}”',
   'prepare.duplicate': 'Duplicate',
-  'prepare.sharesPhotos': 'Uses the original’s photos unless you add others.',
   'prepare.preBidsNote': 'Changing the title, description, photos or currency discards any pre-bids.',
 
   'import.template':
     'Lot number,Title,Starting bid,Quantity,Description,Bid increment,Reserve price,Buy now price,Duration (seconds),Photos',
   'import.undo': 'Undo import',
+  'import.undoTitle.one': 'Delete the imported lot?',
+  'import.undoTitle.other': 'Delete the {n} imported lots?',
+  'import.undoText': 'Their photos and any edits since the import are deleted too. This can’t be undone.',
+  'import.undoPreBids.one': '{n} pre-bid will be discarded, and its bidder notified.',
+  'import.undoPreBids.other': '{n} pre-bids will be discarded, and their bidders notified.',
   'import.undone.one': '{n} lot removed',
   'import.undone.other': '{n} lots removed',
   'import.done.one': '{n} lot added',

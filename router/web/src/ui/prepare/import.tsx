@@ -3,22 +3,25 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { levelChoice } from '../../core/bidders';
 import { blankForm, defaultAmounts, type Form, type Preset, presets } from '../../core/draft';
+import { type CheckedRow, refusedRow } from '../../core/import/check';
 import { type Answers, type Outcome, type Topic, topicId, withAnswer } from '../../core/import/decisions';
 import { numbersInUse, rowChecker } from '../../core/import/labels';
 import type { Cells, Column } from '../../core/import/names';
 import { type Item, SHOW_LOTS_MAX } from '../../core/import/plan';
 import { type LotTable, readLots } from '../../core/import/read';
 import { confirmationsOf, filterRows } from '../../core/import/review';
-import { type LotRow, photoMatcher, rowsOfPhotos } from '../../core/import/rows';
+import { type LotRow, missingPhotos, photoMatcher, rowsOfPhotos } from '../../core/import/rows';
 import { tablesOf } from '../../core/import/tables';
 import type { Show } from '../../core/show';
 import type { Sheet } from '../../core/table/sheet';
 import { money, t, tn } from '../../i18n';
+import { problemOf } from '../../net/api';
 import { type Action, useSingleAction } from '../../state/action';
 import { useLotAdder } from '../../state/addlots';
 import { useCurrencies } from '../../state/catalog';
 import { defaultCurrency } from '../../state/currency';
 import { rememberImport } from '../../state/lastimport';
+import { usePaymentSetup } from '../../state/payments';
 import type { ShowRoom } from '../../state/show';
 import { Photo } from '../icons';
 import { Dialog } from '../kit/dialog';
@@ -93,10 +96,13 @@ function TableImport({ outcome, photos, onAnswer, onPhotos, ...props }: TableImp
   const confirmations = lots ? confirmationsOf(lots.review, outcome.decisions) : [];
   const ofLots = confirmations.find(({ kind }) => kind === 'lots');
   const matched = new Set(rows?.flatMap(({ cells }) => match(cells))).size;
+  const missingOf = ({ cells }: LotRow): string[] => (photos.length > 0 ? missingPhotos(cells, match) : []);
+  const missing = new Set(rows?.flatMap(missingOf)).size;
   return (
     <Preview
       {...props}
       rows={rows}
+      missingOf={missingOf}
       fileCurrency={lots?.currency}
       photosOf={({ cells }) => match(cells)}
       unconfirmed={confirmations.filter(({ id }) => !confirmed.ids.has(id)).length}
@@ -118,6 +124,7 @@ function TableImport({ outcome, photos, onAnswer, onPhotos, ...props }: TableImp
           </FileButton>
           <p class="hint" role="status">
             {photos.length > 0 ? t('import.matched', { matched, count: photos.length }) : t('import.attachHint')}
+            {missing > 0 && <b>{` ${tn('import.missingPhotos', missing)}`}</b>}
           </p>
         </div>
       )}
@@ -130,6 +137,7 @@ interface PreviewProps extends ImportProps {
   rows: readonly LotRow[] | undefined;
   fileCurrency?: string | undefined;
   photosOf: (row: LotRow) => File[];
+  missingOf?: (row: LotRow) => string[];
   /** How many confirmations the seller has yet to give. */
   unconfirmed?: number;
   header?: (items: readonly Item<File>[]) => VNode;
@@ -149,12 +157,26 @@ function failureText({ problem, error }: Action): string | undefined {
   return problem?.code === 'label_taken' ? t('import.labelTaken') : error;
 }
 
+/** The lines that are in the show, and the server's refusals of the others. */
+interface Results {
+  added: ReadonlySet<number>;
+  /** By the JSON of the body, so that correcting a row clears its refusal. */
+  refusals: ReadonlyMap<string, unknown>;
+}
+
+function withRefusal(checked: CheckedRow, { refusals }: Results): CheckedRow {
+  if (!checked.ok || refusals.size === 0) return checked;
+  const refusal = refusals.get(JSON.stringify(checked.body));
+  return refusal ? refusedRow(checked.body, problemOf(refusal)) : checked;
+}
+
 function Preview({
   room,
   show,
   rows,
   fileCurrency,
   photosOf,
+  missingOf,
   unconfirmed = 0,
   header,
   children,
@@ -165,6 +187,8 @@ function Preview({
   const [chosen, setChosen] = useState<Partial<Form>>({});
   const [edits, setEdits] = useState<Record<number, Cells>>({});
   const [included, setIncluded] = useState<Record<number, boolean>>({});
+  const [results, setResults] = useState<Results>({ added: new Set(), refusals: new Map() });
+  const priceLimits = usePaymentSetup()?.price_limits;
   // The show grows during the import, which must not change the preview.
   const [{ usual, space, inUse, sent }] = useState({
     usual: defaultCurrency(show),
@@ -185,24 +209,36 @@ function Preview({
     level,
   };
   const cellsOf = ({ line, cells }: LotRow): Cells => ({ ...cells, ...edits[line] });
-  const check = rowChecker((rows ?? []).map(cellsOf), inUse, { defaults, currencies });
-  const entries = (rows ?? []).map((row): PreviewEntry => {
+  const check = rowChecker((rows ?? []).map(cellsOf), inUse, { defaults, currencies, priceLimits });
+  // Rows that were added are still checked, because they keep their lot numbers from the others.
+  const checkedRows = (rows ?? []).map((row): PreviewEntry => {
     const { line, doubt, isShifted: wasShifted } = row;
     const edited = edits[line];
     const cells = cellsOf(row);
-    const checked = (included[line] ?? !row.isLeftOut) ? check(cells) : undefined;
-    return { line, doubt, cells, edited, checked, wasShifted, isShifted: wasShifted && !edited, files: photosOf(row) };
+    const checked = (included[line] ?? !row.isLeftOut) ? withRefusal(check(cells), results) : undefined;
+    const photos = { files: photosOf(row), missingPhotos: missingOf?.(row) ?? [] };
+    return { line, doubt, cells, edited, checked, wasShifted, isShifted: wasShifted && !edited, ...photos };
   });
-  const items = entries.flatMap(({ checked, isShifted, files }): Item<File>[] =>
-    checked?.ok && !isShifted ? [{ body: checked.body, quantity: checked.quantity, label: checked.label, files }] : [],
+  const entries = checkedRows.filter(({ line }) => !results.added.has(line));
+  const items = entries.flatMap(({ line, checked, isShifted, files }): (Item<File> & { line: number })[] =>
+    checked?.ok && !isShifted
+      ? [{ line, body: checked.body, quantity: checked.quantity, label: checked.label, files }]
+      : [],
   );
   const count = items.reduce((sum, { quantity }) => sum + quantity, 0);
   const invalid = entries.filter(hasErrors).length;
   const hasStarted = action.isBusy || added > 0;
   const submit = (): void =>
     action.run(async () => {
-      toast(tn('import.done', await add(items)));
-      onClose();
+      const { count: addedLots, refusals } = await add(items);
+      if (addedLots > 0) toast(tn('import.done', addedLots));
+      if (refusals.size === 0) return onClose();
+      const accepted = items.filter((_, index) => !refusals.has(index));
+      const refused = [...refusals].map(([index, error]) => [JSON.stringify(items[index]?.body), error] as const);
+      setResults({
+        added: new Set([...results.added, ...accepted.map(({ line }) => line)]),
+        refusals: new Map([...results.refusals, ...refused]),
+      });
     });
   const edit = (line: number, column: Column, text: string): void =>
     setEdits((all) => ({ ...all, [line]: { ...all[line], [column]: text } }));
@@ -232,6 +268,7 @@ function Preview({
         <div class="form-footer">
           {count > space && <ErrorLine text={t('import.tooMany', { count, space })} />}
           <ErrorLine text={failureText(action)} />
+          {results.refusals.size > 0 && invalid > 0 && <ErrorLine text={t('import.someRefused')} />}
           <p class="hint" role="status" data-testid="import-status">
             {count > 0 && <b class="import-range">{t('import.range', { range: priceRanges(items) })}</b>}
             {hasStarted ? t('import.progress', { added, count }) : invalid > 0 && tn('import.skipped', invalid)}

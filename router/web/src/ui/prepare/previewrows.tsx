@@ -37,6 +37,8 @@ export interface PreviewEntry {
   wasShifted: boolean;
   isShifted: boolean;
   files: readonly File[];
+  /** The photos that it names, but that are not attached. */
+  missingPhotos: readonly string[];
 }
 
 interface RowOptions {
@@ -124,8 +126,11 @@ function PreviewRow({ entry, defaultStart, onEdit, onInclude }: RowOptions & { e
     checked,
     isShifted,
     files: [photo],
+    missingPhotos,
   } = entry;
   const errors = !checked || checked.ok ? {} : checked.errors;
+  const bound = checked?.ok === false ? checked.limit : undefined;
+  const limit = bound ? money(bound.amount, bound.currency) : '';
   const isShown = (column: Column): boolean =>
     column === 'title' ||
     column === 'start' ||
@@ -135,7 +140,7 @@ function PreviewRow({ entry, defaultStart, onEdit, onInclude }: RowOptions & { e
     (entry.wasShifted && column in cells);
   const messages = COLUMNS.flatMap((column) => {
     const error = errors[column];
-    return error ? [`${t(COLUMN_LABELS[column])}: ${t(`import.error.${error}`)}`] : [];
+    return error ? [`${t(COLUMN_LABELS[column])}: ${t(`import.error.${error}`, { limit })}`] : [];
   });
   if (checked && isShifted) messages.unshift(t('import.error.shifted'));
   return (
@@ -171,6 +176,9 @@ function PreviewRow({ entry, defaultStart, onEdit, onInclude }: RowOptions & { e
         ))}
         <div id={`import-note-${line}`} class="import-note">
           {doubt && <span class="badge warn">{t(`import.doubt.${doubt}`)}</span>}
+          {checked && missingPhotos.length > 0 && (
+            <p class="banner warn">{t('import.notAttached', { names: missingPhotos.join(', ') })}</p>
+          )}
           {messages.map((message) => (
             <p key={message} class="field-error">
               {message}

@@ -23,7 +23,7 @@ import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { tableErrorText } from '../kit/tableerror';
 import { SetupChecklist } from '../payments/checklist';
 import { AddLotDialog } from '../studio/addlot';
-import { ShowEditor } from '../studio/editors';
+import { ShowEditor } from '../studio/showeditor';
 import { MediaEditor } from '../studio/media';
 import { LotQueue } from '../studio/queue';
 import { RehearsalNote, RehearseButton } from '../studio/rehearsal';

@@ -2,11 +2,11 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { isAtLeast, levelChoice, levelOf } from '../../core/bidders';
-import { type Body, checkForm, formOf, nextLotForm, TITLE_MAX, type Wrong } from '../../core/draft';
+import { type Body, checkForm, formOf, nextLotForm, type OwnAuction, TITLE_MAX, type Wrong } from '../../core/draft';
 import { fitsNumber, parseQuantity } from '../../core/import/plan';
 import { searchLots } from '../../core/lotsearch';
 import { parseMoney } from '../../core/money';
-import type { Show } from '../../core/show';
+import { lotNumber, type Show } from '../../core/show';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
 import { listAuctions } from '../../net/listings';
@@ -34,7 +34,7 @@ interface AddLotProps {
   room: ShowRoom;
   show: Show;
   /** A lot of the show to duplicate. */
-  original?: Auction;
+  original?: OwnAuction;
   onClose: () => void;
 }
 
@@ -54,19 +54,15 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
   const quantity = parsed === 1 || fitsNumber(draft.form.title.trim(), parsed ?? 1) ? parsed : undefined;
   const add = async (body: Body, staysOpen = false) => {
     if (quantity === undefined) return document.getElementById('f-quantity')?.focus();
-    await adder.add([{ body, quantity, files: draft.files, mediaOf: original?.id }]);
+    const { refusals } = await adder.add([{ body, quantity, files: draft.files, mediaOf: original?.id }]);
+    if (refusals.has(0)) throw refusals.get(0);
     draft.reset(original ? undefined : nextLotForm(draft.form));
     if (!staysOpen) return onClose();
     setQuantityText('1');
     setLastAdded(body.title);
     document.getElementById('f-title')?.focus();
   };
-  const media = (
-    <>
-      <MediaPicker files={draft.files} onChange={draft.setFiles} />
-      {original && <p class="hint">{t('prepare.sharesPhotos')}</p>}
-    </>
-  );
+  const media = <MediaPicker files={draft.files} onChange={draft.setFiles} original={original?.id} />;
   const extra = (
     <Field
       name="quantity"
@@ -126,7 +122,6 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
         <ListingForm
           form={draft.form}
           onChange={draft.setForm}
-          original={original}
           showLevel={show.bidder_level}
           media={media}
           extra={extra}
@@ -180,6 +175,7 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
       <div class="field-pair">
         <AmountField
           name="start"
+          apiField="start_price"
           label="studio.field.start"
           error={wrong.start && 'studio.err.price'}
           currency={form.currency}
@@ -235,13 +231,26 @@ function Drafts({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const { data: drafts, hasFailed } = usePolling(DRAFTS_POLL_MS, (signal) => listFreeDrafts(show.seller, signal), [
     show.id,
   ]);
+  const [before] = useState(() => new Set(show.lots.map(({ auction }) => auction)));
   if (!drafts) return hasFailed ? <WarningBanner text={t('reason.unavailable')} /> : <SkeletonRows />;
   const available = drafts.filter(({ id }) => !show.lots.some(({ auction }) => auction === id));
   const found = searchLots(available, query);
   const addable = found.filter((listing) => isAtLeast(levelOf(listing), show.bidder_level));
+  const suffixed = show.lots.filter(({ auction, label }) => !before.has(auction) && /-\d+$/.test(label ?? ''));
   return (
     <div class="queue">
       <ErrorLine problem={action.problem} />
+      {available.length > 0 && <p class="hint">{t('studio.add.keepsNumber')}</p>}
+      {suffixed.length > 0 && (
+        <div class="banner warn" role="status" data-testid="check-tags">
+          <strong>{t('studio.add.checkTags')}</strong>
+          <ul>
+            {suffixed.map(({ auction, title }) => (
+              <li key={auction}>{`${t('show.lot', { n: lotNumber(show, auction) ?? '' })}: ${title}`}</li>
+            ))}
+          </ul>
+        </div>
+      )}
       {(available.length >= SEARCHABLE_LOTS || query !== '') && <LotSearch query={query} onInput={setQuery} />}
       {addable.length > 1 && (
         <GuardedButton

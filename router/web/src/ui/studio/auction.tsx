@@ -1,11 +1,12 @@
 /** The live studio of a stand-alone auction. */
 import type { VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { OwnAuction } from '../../core/draft';
 import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
 import { t, when } from '../../i18n';
 import { listShownMedia } from '../../net/api';
-import { command, deleteAuction, schedule } from '../../net/listings';
+import { command, deleteAuction, getOwnAuction, schedule } from '../../net/listings';
 import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
@@ -30,6 +31,7 @@ import { localDateTime } from './fields';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { MediaEditor } from './media';
 import { RemoveBid } from './removebid';
+import { ReserveOf } from './reserve';
 import { StartButton } from './start';
 
 /** The receipt's video clip runs for 3 s past the close. */
@@ -142,15 +144,15 @@ function BeforeStart({
   auction: Auction;
   broadcaster: Broadcaster;
 }): VNode {
-  const [dialog, setDialog] = useState<'edit' | 'schedule' | 'delete' | undefined>(undefined);
+  const [dialog, setDialog] = useState<OwnAuction | 'schedule' | 'delete' | undefined>(undefined);
   const action = useAction();
   const { id, start_at_ms: startAtMs } = auction;
   const { data: media = [] } = usePolling(COVER_POLL_MS, (signal) => listShownMedia(id, signal), [id]);
   const close = () => setDialog(undefined);
   const remove = async () => {
     close();
+    await deleteAuction(id, auction.version);
     broadcaster.stop();
-    await deleteAuction(id);
     go({ page: 'studio' });
   };
   return (
@@ -161,6 +163,7 @@ function BeforeStart({
           lot={auction}
           label={startAtMs == null ? t('studio.status.draft') : t('room.startsAt', { when: when(startAtMs) })}
           cover={<Cover id={id} known={coverOf(media) ?? null} />}
+          reserve={<ReserveOf id={id} currency={auction.currency} revision={auction.version} />}
         />
         <StartButton
           lot={auction}
@@ -174,7 +177,12 @@ function BeforeStart({
       </div>
       <ErrorLine problem={action.problem} />
       <div class="lever-row">
-        <button type="button" class="button soft" data-testid="edit" onClick={() => setDialog('edit')}>
+        <button
+          type="button"
+          class="button soft"
+          data-testid="edit"
+          onClick={() => action.run(async () => setDialog(await getOwnAuction(id)))}
+        >
           <Edit />
           {t('studio.editShort')}
         </button>
@@ -190,8 +198,8 @@ function BeforeStart({
           <CancelButton id={id} action={action} />
         )}
       </div>
-      {dialog === 'edit' && (
-        <ListingEditor auction={auction} onSaved={(saved) => room.changed(saved)} onClose={close} />
+      {typeof dialog === 'object' && (
+        <ListingEditor auction={dialog} onSaved={(saved) => room.changed(saved)} onClose={close} />
       )}
       {dialog === 'schedule' && <ScheduleDialog auction={auction} onClose={close} />}
       {dialog === 'delete' && (
@@ -252,9 +260,15 @@ function Closed({ auction }: { auction: Auction }): VNode {
         winner={auction.leader}
         price={auction.price}
         currency={auction.currency}
-        detail={why && <p data-testid="why">{why}</p>}
+        detail={
+          why ? (
+            <p data-testid="why">{why}</p>
+          ) : (
+            outcome === 'unsold' && <ReserveOf id={id} currency={auction.currency} />
+          )
+        }
       />
-      {outcome === 'sold' ? <OrderCard auction={id} hat="seller" /> : <Again id={id} known={auction} />}
+      {outcome === 'sold' ? <OrderCard auction={id} hat="seller" /> : <Again id={id} />}
     </>
   );
 }

@@ -23,8 +23,9 @@ import { lazy } from '../kit/lazy';
 import { LotSearch, NoMatch, SEARCHABLE_LOTS } from '../kit/lotsearch';
 import { EmptyState, SkeletonRows, WarningBanner } from '../kit/states';
 import { SetupChecklist } from '../payments/checklist';
+import { ReserveOf } from './reserve';
 
-const ShowEditor = lazy(async () => (await withStrings(import('./editors'), 'prepare')).ShowEditor);
+const ShowEditor = lazy(async () => (await withStrings(import('./showeditor'), 'prepare')).ShowEditor);
 
 const POLL_MS = 5_000;
 /** Each card with a sale reads its show's orders. */
@@ -252,6 +253,8 @@ function ListingRow({ auction, status, show, label }: Listing): VNode {
       : show && phase !== 'closed'
         ? showHref(show)
         : href({ page: 'studio', id });
+  // Each costs a request. A show lists the reserves of its lots in one.
+  const showsReserve = auction.reserve_met != null && !show && (phase !== 'closed' || auction.outcome === 'unsold');
   const facts = [
     money(bids > 0 ? auction.price : auction.start_price, auction.currency),
     bids > 0 && tn('studio.bidCount', bids),
@@ -268,6 +271,7 @@ function ListingRow({ auction, status, show, label }: Listing): VNode {
           {auction.title}
         </a>
         <p class="hint money truncate">{facts.filter(Boolean).join(' · ')}</p>
+        {showsReserve && <ReserveOf id={id} currency={auction.currency} revision={`${auction.version} ${phase}`} />}
       </div>
       <span class={`badge ${TONES[status] ?? ''}`}>{t(`studio.status.${status}`)}</span>
     </li>

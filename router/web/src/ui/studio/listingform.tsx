@@ -14,7 +14,6 @@ import {
   TITLE_MAX,
   type Wrong,
 } from '../../core/draft';
-import type { Auction } from '../../core/types';
 import { type Key, t } from '../../i18n';
 import { useAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
@@ -38,14 +37,15 @@ interface SectionProps {
 interface ListingFormProps {
   form: Form;
   onChange: (form: Form) => void;
-  /** The listing that the form was filled from. */
-  original?: Auction | undefined;
   /** The bidder level of the show that the listing is for. */
   showLevel?: BidderLevel | null | undefined;
   /** The photo picker or editor. */
   media: VNode;
   /** More fields, below the item's details. */
   extra?: ComponentChildren;
+  /** Shown above the button, for a caller that tracks its own request. */
+  status?: VNode;
+  isBusy?: boolean;
   submitLabel: Key;
   /** Rejects with the server's error. */
   onSubmit: (body: Body) => Promise<void>;
@@ -54,10 +54,11 @@ interface ListingFormProps {
 export function ListingForm({
   form,
   onChange,
-  original,
   showLevel,
   media,
   extra,
+  status,
+  isBusy = false,
   submitLabel,
   onSubmit,
 }: ListingFormProps): VNode {
@@ -81,7 +82,7 @@ export function ListingForm({
         </fieldset>
         <Details {...section} />
         {extra}
-        <Pricing {...section} hasHiddenReserve={original?.reserve_met != null && original.reserve == null} />
+        <Pricing {...section} />
       </div>
       <div class="listing-column">
         <Format {...section} />
@@ -90,8 +91,9 @@ export function ListingForm({
         </Options>
       </div>
       <div class="form-footer">
+        {status}
         <ErrorLine problem={action.problem} />
-        <button type="submit" class="button" disabled={action.isBusy}>
+        <button type="submit" class="button" disabled={action.isBusy || isBusy}>
           {t(submitLabel)}
         </button>
       </div>
@@ -131,8 +133,7 @@ function Details({ form, wrong, set }: SectionProps): VNode {
   );
 }
 
-/** `hasHiddenReserve`: the API does not return a reserve price before the close, even to the seller. */
-function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHiddenReserve: boolean }): VNode {
+function Pricing({ form, wrong, set }: SectionProps): VNode {
   const { currency } = form;
   const currencies = useCurrencies();
   const amountsByCurrency = useRef(new Map<string, Partial<Form>>()).current;
@@ -140,11 +141,6 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
     amountsByCurrency.set(currency, amountsOf(form));
     set(amountsByCurrency.get(next) ?? defaultAmounts(next));
   };
-  const reserveError = wrong.reserve
-    ? 'studio.err.price'
-    : hasHiddenReserve && form.reserve === ''
-      ? 'studio.err.secret'
-      : undefined;
   return (
     <fieldset class="form-section">
       <legend>{t('studio.section.pricing')}</legend>
@@ -158,6 +154,7 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
       <div class="field-pair">
         <AmountField
           name="start"
+          apiField="start_price"
           label="studio.field.start"
           error={wrong.start && 'studio.err.price'}
           currency={currency}
@@ -166,6 +163,7 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
         />
         <AmountField
           name="step"
+          apiField="increments"
           label="studio.field.step"
           error={wrong.step && 'studio.err.step'}
           currency={currency}
@@ -179,13 +177,14 @@ function Pricing({ form, wrong, set, hasHiddenReserve }: SectionProps & { hasHid
           name="reserve"
           label="studio.field.reserve"
           hint="studio.field.reserveHint"
-          error={reserveError}
+          error={wrong.reserve && 'studio.err.price'}
           currency={currency}
           value={form.reserve}
           onInput={(reserve) => set({ reserve })}
         />
         <AmountField
           name="buyNow"
+          apiField="buy_now"
           label="studio.field.buyNow"
           hint="studio.field.buyNowHint"
           error={wrong.buyNow && 'studio.err.buyNow'}

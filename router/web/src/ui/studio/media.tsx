@@ -4,16 +4,20 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { moveTo } from '../../core/studio';
 import type { Problem } from '../../core/types';
 import { isKey, reason, t } from '../../i18n';
-import { arrangeMedia, deleteMedia, listMedia } from '../../net/listings';
+import { arrangeMedia, deleteMedia, getGallery } from '../../net/listings';
+import { isOutdatedWrite } from '../../net/precondition';
 import { useAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
 import { removeUpload, startUploads, uploads } from '../../state/uploads';
 import { Back, Close, Forward, Photo, Play, Warning } from '../icons';
+import { confirmAction } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 import { Picture } from '../picture';
+import { addToShared, listReadyMedia, SharedTiles } from './sharedmedia';
 
 const POLL_MS = 1_000;
+const ORIGINAL_POLL_MS = 5_000;
 const ACCEPTED =
   'image/jpeg,image/png,image/gif,image/webp,image/avif,image/heic,image/heif,.heic,.heif,.hif,video/mp4,video/quicktime,video/webm,.mkv';
 
@@ -105,11 +109,27 @@ export function FilePreview({ file }: { file: File }): VNode {
   return failedUrl === url ? <Photo /> : <img src={url} alt="" loading="lazy" onError={() => setFailedUrl(url)} />;
 }
 
+interface MediaPickerProps {
+  files: readonly File[];
+  onChange: (files: File[]) => void;
+  /** The lot whose photos the listing gets, as long as it has no `files`. */
+  original?: string | undefined;
+}
+
 /** Collects files for a listing that does not exist yet. */
-export function MediaPicker({ files, onChange }: { files: readonly File[]; onChange: (files: File[]) => void }): VNode {
+export function MediaPicker({ files, onChange, original }: MediaPickerProps): VNode {
+  const source = files.length === 0 ? original : undefined;
+  const load = source === undefined ? undefined : (signal: AbortSignal) => listReadyMedia(source, signal);
+  const { data: shared = [] } = usePolling(ORIGINAL_POLL_MS, load, [source]);
+  const action = useAction();
+  const add = (added: File[]) =>
+    source
+      ? action.run(async () => addToShared(await listReadyMedia(source), added, onChange))
+      : onChange([...files, ...added]);
   return (
     <div class="field" data-testid="picked">
       <ul class="tiles">
+        <SharedTiles shared={shared} />
         {files.map((file, index) => (
           <li key={index}>
             <Tile
@@ -121,31 +141,51 @@ export function MediaPicker({ files, onChange }: { files: readonly File[]; onCha
             </Tile>
           </li>
         ))}
-        <AddTile onFiles={(added) => onChange([...files, ...added])} />
+        <AddTile onFiles={add} />
       </ul>
-      <p class="hint">{t('goods.hint')}</p>
+      <ErrorLine problem={action.problem} />
+      <p class="hint">{t(shared.length > 0 ? 'goods.shared' : 'goods.hint')}</p>
     </div>
   );
 }
 
+interface MediaEditorProps {
+  owner: string;
+  canAdd?: boolean;
+  /** Resolves to whether to add files, which discards a lot's pre-bids. */
+  confirmAdding?: (() => Promise<boolean>) | undefined;
+}
+
 /** Edits the media of an auction or show. Changes apply immediately. Lost media can be replaced even without `canAdd`. */
-export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: boolean }): VNode {
-  const { data: items = [], setData: setItems } = usePolling(POLL_MS, (signal) => listMedia(owner, 'seller', signal), [
-    owner,
-  ]);
+export function MediaEditor({ owner, canAdd = true, confirmAdding }: MediaEditorProps): VNode {
+  const { data: gallery, setData, reload } = usePolling(POLL_MS, (signal) => getGallery(owner, signal), [owner]);
   const action = useAction();
+  const items = gallery?.items ?? [];
   const pending = uploads.value.filter((one) => one.owner === owner);
+  const isUploading = pending.some(({ problem }) => !problem);
+  const shared = isUploading ? [] : (gallery?.original_items ?? []);
   const move = (item: string, index: number) =>
-    action.run(() =>
-      arrangeMedia(
-        owner,
-        moveTo(
-          items.map(({ id }) => id),
-          item,
-          index,
-        ),
-      ).then(setItems),
+    action.run(async () => {
+      const ids = items.map(({ id }) => id);
+      await arrangeMedia(owner, moveTo(ids, item, index), gallery?.etag).then(setData, (caught: unknown) => {
+        if (isOutdatedWrite(caught)) reload();
+        throw caught;
+      });
+    });
+  const remove = ({ id, name, shown }: (typeof items)[number]) => {
+    const proceed = () => action.run(() => deleteMedia(owner, id).then(setData));
+    if (!shown) return proceed();
+    confirmAction(
+      { title: t('goods.dropTitle', { name }), text: t('goods.dropText'), yes: t('studio.delete') },
+      proceed,
     );
+  };
+  const add = (files: File[]) =>
+    action.run(async () => {
+      if (confirmAdding && !(await confirmAdding())) return;
+      const kept = gallery ? shared : ((await getGallery(owner)).original_items ?? []);
+      await addToShared(kept, files, (all) => void startUploads(owner, all));
+    });
   const errors = [
     ...items.flatMap(({ name, work, why }) =>
       work === 'refused'
@@ -155,16 +195,17 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
           : [],
     ),
     ...pending.flatMap(({ file, problem }) => (problem ? [`${file.name}: ${uploadError(problem)}`] : [])),
-    ...(action.error ? [action.error] : []),
+    ...(action.error ? [action.problem?.status === 412 ? t('studio.orderChanged') : action.error] : []),
   ];
   return (
     <div class="field" data-testid="goods" data-ready={items.filter(({ work }) => work === 'ready').length}>
       <ul class="tiles">
+        <SharedTiles shared={shared} />
         {items.map((item, index) => (
           <li key={item.id} data-good={item.id} data-work={item.work}>
             <Tile
               name={item.name}
-              onRemove={() => action.run(() => deleteMedia(owner, item.id).then(setItems))}
+              onRemove={() => remove(item)}
               order={{ index, count: items.length, move: (by) => move(item.id, index + by) }}
             >
               {item.shown && <Picture good={item} sizes="120px" label="" />}
@@ -186,14 +227,13 @@ export function MediaEditor({ owner, canAdd = true }: { owner: string; canAdd?: 
             </Tile>
           </li>
         ))}
-        {(canAdd || items.some(({ why }) => why === 'lost')) && (
-          <AddTile onFiles={(files) => void startUploads(owner, files)} />
-        )}
+        {(canAdd || items.some(({ why }) => why === 'lost')) && <AddTile onFiles={add} />}
       </ul>
       {errors.map((error) => (
         <ErrorLine key={error} text={error} />
       ))}
-      {(canAdd || items.length === 0) && <p class="hint">{t(canAdd ? 'goods.hint' : 'goods.none')}</p>}
+      {canAdd && <p class="hint">{t(shared.length > 0 ? 'goods.shared' : 'goods.hint')}</p>}
+      {!canAdd && items.length + shared.length === 0 && <p class="hint">{t('goods.none')}</p>}
     </div>
   );
 }

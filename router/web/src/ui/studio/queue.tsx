@@ -1,21 +1,22 @@
 /** A show's waiting lots, which the seller searches, reorders, edits and starts. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import type { OwnAuction } from '../../core/draft';
 import { searchLots } from '../../core/lotsearch';
 import type { Lot, Show } from '../../core/show';
-import type { Auction } from '../../core/types';
 import { t } from '../../i18n';
-import { getAuction } from '../../net/api';
+import { getOwnAuction } from '../../net/listings';
 import { changeLot, countPreBids } from '../../net/studio';
 import { useAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
+import { useReserves } from '../../state/reserves';
 import type { ShowRoom } from '../../state/show';
 import { LotSearch, NoMatch } from '../kit/lotsearch';
 import { ErrorLine } from '../kit/states';
 import { AddLotDialog } from './addlot';
 import { BulkActions } from './lots/bulk';
 import { LotEditor } from './lots/editor';
-import { useReordering } from './lots/reorder';
+import { orderError, useReordering } from './lots/reorder';
 import { LotControls } from './lots/row';
 import { RunNowDialog } from './lots/runnow';
 import { searchStarted, StartedLot } from './lots/sold';
@@ -24,7 +25,7 @@ import { LotSummary, WaitingNote } from './lots/summary';
 /** The show's feed is public, so it does not carry the counts. */
 const PRE_BIDS_POLL_MS = 10_000;
 
-type OpenDialog = { name: 'edit' | 'duplicate'; auction: Auction } | { name: 'run'; lot: Lot };
+type OpenDialog = { name: 'edit' | 'duplicate'; auction: OwnAuction } | { name: 'run'; lot: Lot };
 
 /** `canRun` offers to start any lot now. */
 export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show: Show; canRun?: boolean }): VNode {
@@ -38,6 +39,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
     (signal) => countPreBids(show.id, { signal }),
     [show.id],
   );
+  const reserves = useReserves(show);
   const { waiting } = order;
   const [shown, started] = [searchLots(waiting, query), searchStarted(show, query)];
   const isSearching = query.trim() !== '';
@@ -47,6 +49,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
     setOpen(undefined);
     select(undefined);
     recount();
+    reserves.reload();
   };
   const checkbox = (lots: Lot[]) => {
     const ids = lots.map(({ auction }) => auction);
@@ -69,7 +72,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
           </button>
           {selection && (
             <>
-              <BulkActions room={room} lots={selected} onDone={close} />
+              <BulkActions room={room} show={show} lots={selected} onDone={close} />
               <label class="check" data-testid="select-all">
                 {checkbox(shown)}
                 {t('studio.bulk.all', { n: shown.length })}
@@ -81,13 +84,13 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
           )}
         </div>
       )}
-      <ErrorLine problem={action.problem} />
+      <ErrorLine text={orderError(action)} />
       {shown.length + started.length === 0 && (isSearching ? <NoMatch /> : <p class="empty">{t('studio.lot.none')}</p>)}
       <ol ref={order.list} data-testid="waiting">
         {shown.map((lot, index) => {
           const { auction: id } = lot;
           const summary = (
-            <LotSummary lot={lot} preBids={preBids[id]}>
+            <LotSummary lot={lot} preBids={preBids[id]} reserve={reserves.data?.[id]}>
               <WaitingNote lot={lot} />
             </LotSummary>
           );
@@ -106,9 +109,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
               ) : (
                 <LotControls
                   {...{ lot, index, isSearching, order }}
-                  onEdit={() =>
-                    action.run(async () => setOpen({ name: 'edit', auction: await getAuction(id, 'seller') }))
-                  }
+                  onEdit={() => action.run(async () => setOpen({ name: 'edit', auction: await getOwnAuction(id) }))}
                   onRequeue={() => action.run(async () => room.changed(await changeLot(show.id, id, 'requeue')))}
                   onRun={canRun ? () => setOpen({ name: 'run', lot }) : undefined}
                 >
@@ -124,7 +125,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
           <h2>{t('studio.lot.results')}</h2>
           <ol>
             {started.map((lot, index) => (
-              <StartedLot key={lot.auction} lot={lot} index={index} />
+              <StartedLot key={lot.auction} lot={lot} index={index} reserve={reserves.data?.[lot.auction]} />
             ))}
           </ol>
         </>
@@ -132,6 +133,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
       {open?.name === 'edit' && edited && (
         <LotEditor
           room={room}
+          show={show}
           lot={edited}
           auction={open.auction}
           preBids={preBids[edited.auction] ?? 0}
@@ -140,7 +142,13 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
         />
       )}
       {open?.name === 'duplicate' && <AddLotDialog room={room} show={show} original={open.auction} onClose={close} />}
-      {open?.name === 'run' && <RunNowDialog room={room} lot={open.lot} onClose={close} />}
+      {open?.name === 'run' && (
+        <RunNowDialog
+          room={room}
+          lot={waiting.find(({ auction }) => auction === open.lot.auction) ?? open.lot}
+          onClose={close}
+        />
+      )}
     </div>
   );
 }

@@ -3,24 +3,11 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Auction } from '../../core/types';
 import { t } from '../../i18n';
-import { letIn as setBidderStatus, problemOf, removeBids } from '../../net/api';
 import { useAction } from '../../state/action';
-import { changeInAllRooms } from '../carryover';
+import { banAndRemove } from '../carryover';
 import { Confirm } from '../kit/dialog';
-import { ErrorLine } from '../kit/states';
+import { ErrorLine, WarningBanner } from '../kit/states';
 import { personName } from '../log';
-
-/** Tries the removal first, because a seller cannot ban a user whom staff have already banned. */
-async function banAndRemove({ id, seller }: Auction, bidder: string): Promise<void> {
-  try {
-    await removeBids(id, bidder);
-  } catch (caught) {
-    if (problemOf(caught).code !== 'wrong_phase') throw caught;
-    await setBidderStatus(id, bidder, { status: 'barred' });
-    await removeBids(id, bidder);
-  }
-  await changeInAllRooms(seller, { list: 'barred', value: bidder, listed: true }, 'seller');
-}
 
 export function RemoveBid({ auction }: { auction: Auction }): VNode | null {
   const action = useAction();
@@ -51,7 +38,9 @@ export function RemoveBid({ auction }: { auction: Auction }): VNode | null {
             action.run(() => banAndRemove(auction, target.bidder));
           }}
           onNo={() => setTarget(undefined)}
-        />
+        >
+          {target.bidder !== leader && <WarningBanner text={t('studio.removeBidOutbid')} />}
+        </Confirm>
       )}
     </div>
   );

@@ -14,8 +14,8 @@ interface Repeat {
   details: Pick<ShowDetails, 'time_zone' | 'repeats_weekly'>;
 }
 
-/** A show keeps its time zone when its seller edits it while traveling. */
-export function useRepeat(show: Show | undefined, hasStart: boolean): Repeat {
+/** A show keeps its time zone when its seller edits it while traveling, and one without gets it only with a new schedule. */
+export function useRepeat(show: Show | undefined, hasStart: boolean, isNewStart: boolean): Repeat {
   const load =
     show?.phase === 'upcoming' && !show.rehearsal
       ? (signal: AbortSignal) => getShowSchedule(show.id, signal)
@@ -34,7 +34,8 @@ export function useRepeat(show: Show | undefined, hasStart: boolean): Repeat {
       {isOn && <p class="hint">{t('studio.show.repeatHint', { zone })}</p>}
     </div>
   );
-  return { field, details: { time_zone: zone, ...(chosen !== undefined && { repeats_weekly: chosen }) } };
+  if (chosen !== undefined) return { field, details: { time_zone: zone, repeats_weekly: chosen } };
+  return { field, details: isNewStart ? { time_zone: zone } : {} };
 }
 
 /** A browser's time zone can be newer than the server's database. Only a weekly show cannot do without it. */

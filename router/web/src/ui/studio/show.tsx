@@ -4,10 +4,11 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../../core/routes';
 import { lastClosed, lotNumber, type Show, upcoming } from '../../core/show';
 import { type Key, t, tn, withStrings } from '../../i18n';
-import { changeLot, endShow, startNextLot } from '../../net/studio';
+import { changeLot, countPreBids, endShow, startNextLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
+import { usePolling } from '../../state/polling';
 import { salesText, useShowSales } from '../../state/recap';
 import { ShowRoom } from '../../state/show';
 import { Bidders, useRequestCount } from '../admission';
@@ -16,25 +17,28 @@ import { Edit, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { lazy } from '../kit/lazy';
-import { ErrorLine } from '../kit/states';
+import { ErrorLine, WarningBanner } from '../kit/states';
 import { BidLog } from '../log';
 import { SetupReminder } from '../payments/checklist';
 import { AddLotDialog } from './addlot';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { Commission, LotResult, RunningLot, UpcomingLot } from './desk';
-import { ShowEditor } from './editors';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { AdjustButton } from './lots/runnow';
 import { SoldLots } from './lots/sold';
 import { LotQueue } from './queue';
 import { RehearsalNote } from './rehearsal';
 import { RemoveBid } from './removebid';
+import { ReserveOf } from './reserve';
+import { ShowEditor } from './showeditor';
 import { StartButton } from './start';
 
 interface ShowProps {
   room: ShowRoom;
   show: Show;
 }
+
+const PRE_BIDS_POLL_MS = 2_000;
 
 const ShowRecapPage = lazy(
   async () => (await withStrings(import('../sales/recap'), 'orders', 'parcels')).ShowRecapPage,
@@ -145,7 +149,12 @@ function BetweenLots({
           winnerName={previous.winner_name}
           price={previous.price ?? 0}
           currency={previous.currency}
-          detail={<p class="truncate">{previous.title}</p>}
+          detail={
+            <>
+              <p class="truncate">{previous.title}</p>
+              {previous.outcome === 'unsold' && <ReserveOf id={previous.auction} currency={previous.currency} />}
+            </>
+          }
         >
           {previous.outcome !== 'sold' && !previous.relisted_as && (
             <GuardedButton
@@ -196,6 +205,9 @@ function BetweenLots({
 
 function EndShow({ room, show }: ShowProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
+  const count = isAsking ? (signal: AbortSignal) => countPreBids(show.id, { signal }) : undefined;
+  const { data: counts = {} } = usePolling(PRE_BIDS_POLL_MS, count, [isAsking]);
+  const preBids = Object.values(counts).reduce((sum, one) => sum + one, 0);
   const action = useAction();
   return (
     <>
@@ -211,6 +223,7 @@ function EndShow({ room, show }: ShowProps): VNode {
           onYes={() => action.run(() => endShow(show.id).then((ended) => room.changed(ended)))}
           onNo={() => setIsAsking(false)}
         >
+          {preBids > 0 && <WarningBanner text={tn('studio.show.endPreBids', preBids)} />}
           <ErrorLine problem={action.problem} />
         </Confirm>
       )}

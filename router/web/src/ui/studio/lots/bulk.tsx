@@ -1,27 +1,32 @@
 /** The actions on the lots that are selected in the queue. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Lot } from '../../../core/show';
+import type { Lot, Show } from '../../../core/show';
 import { t, tn } from '../../../i18n';
-import { changeLot, countPreBids, removeLots, reorderLots } from '../../../net/studio';
+import { changeLot, removeLots, sumPreBids } from '../../../net/studio';
 import { useAction } from '../../../state/action';
 import { withinRateLimit } from '../../../state/addlots';
 import type { ShowRoom } from '../../../state/show';
 import { Confirm } from '../../kit/dialog';
 import { ErrorLine } from '../../kit/states';
 import { BulkEditDialog } from './bulkedit';
+import { orderError, saveOrder } from './reorder';
 
-export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[]; onDone: () => void }): VNode {
+interface BulkActionsProps {
+  room: ShowRoom;
+  show: Show;
+  lots: Lot[];
+  onDone: () => void;
+}
+
+export function BulkActions({ room, show, lots, onDone }: BulkActionsProps): VNode {
   const action = useAction();
   const [open, setOpen] = useState<{ dialog: 'edit' | 'remove'; preBids: number } | undefined>(undefined);
   const ids = lots.map(({ auction }) => auction);
   const toggle = lots.length > 0 && lots.every(({ status }) => status === 'skipped') ? 'requeue' : 'skip';
-  const ask = async (dialog: 'edit' | 'remove') => {
-    const counts = await countPreBids(room.id);
-    setOpen({ dialog, preBids: ids.reduce((sum, id) => sum + (counts[id] ?? 0), 0) });
-  };
+  const ask = async (dialog: 'edit' | 'remove') => setOpen({ dialog, preBids: await sumPreBids(room.id, ids) });
   const close = () => setOpen(undefined);
-  const moveToTop = async () => room.changed(await reorderLots(room.id, ids));
+  const moveToTop = () => saveOrder(room, show, ids);
   const remove = async () => room.changed(await removeLots(room.id, ids));
   const skip = async () => {
     for (const id of ids) room.changed(await withinRateLimit(() => changeLot(room.id, id, toggle)));
@@ -49,8 +54,10 @@ export function BulkActions({ room, lots, onDone }: { room: ShowRoom; lots: Lot[
           </button>
         ))}
       </div>
-      {!open && <ErrorLine problem={action.problem} />}
-      {open?.dialog === 'edit' && <BulkEditDialog lots={lots} preBids={open.preBids} onDone={onDone} onClose={close} />}
+      {!open && <ErrorLine text={orderError(action)} />}
+      {open?.dialog === 'edit' && (
+        <BulkEditDialog show={show.id} lots={lots} preBids={open.preBids} onDone={onDone} onClose={close} />
+      )}
       {open?.dialog === 'remove' && (
         <Confirm
           danger

@@ -2,29 +2,42 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { type Preset, presets } from '../../../core/draft';
-import { type BulkChange, withChange } from '../../../core/lotedits';
+import { type BulkChange, type ListedTerms, replacesUnseen, withChange } from '../../../core/lotedits';
 import { parseMoney } from '../../../core/money';
 import { type Lot, shownNumber } from '../../../core/show';
 import { reason, t, tn } from '../../../i18n';
-import { getAuction, problemOf } from '../../../net/api';
-import { editAuction } from '../../../net/listings';
+import { problemOf } from '../../../net/api';
+import { editAuction, getOwnAuction } from '../../../net/listings';
+import { isOutdatedWrite } from '../../../net/precondition';
+import { sumPreBids } from '../../../net/studio';
+import { useAction } from '../../../state/action';
 import { withinRateLimit } from '../../../state/addlots';
-import { Dialog } from '../../kit/dialog';
-import { WarningBanner } from '../../kit/states';
+import { confirmAction, Dialog } from '../../kit/dialog';
+import { ErrorLine, WarningBanner } from '../../kit/states';
+import { termsLine } from '../desk';
 import { AmountField, durationLabel, DURATIONS_MS, Field } from '../fields';
 
 type Fields = Record<'start' | 'step' | 'duration' | 'preset', string>;
 
-/** Resolves to the reason why the lot was not changed, if there is one. */
-async function editLot({ auction: id, currency }: Lot, change: BulkChange): Promise<string | undefined> {
+/**
+ * Resolves to the reason why the lot was not changed, if there is one. Rejects if the new price itself is refused.
+ * `shown` has the terms of each lot that the seller last saw.
+ */
+async function editLot(lot: Lot, change: BulkChange, shown: Map<string, ListedTerms>): Promise<string | undefined> {
+  const id = lot.auction;
   try {
-    const auction = await withinRateLimit(() => getAuction(id, 'seller'));
-    const body = auction.currency === currency ? withChange(auction, change) : 'invalid';
+    const auction = await withinRateLimit(() => getOwnAuction(id));
+    const body = auction.currency === lot.currency ? withChange(auction, change) : 'invalid';
     if (typeof body === 'string') return t(`studio.bulk.refused.${body}`);
-    await withinRateLimit(() => editAuction(id, auction.version, { ...body, relist_of: auction.relist_of ?? null }));
+    const isUnseen = replacesUnseen(shown.get(id) ?? lot, auction, body);
+    shown.set(id, auction);
+    if (isUnseen) return t('studio.bulk.refused.changed', { terms: termsLine(auction) });
+    shown.set(id, await withinRateLimit(() => editAuction(auction, body)));
     return undefined;
   } catch (caught) {
-    return reason(problemOf(caught).code, problemOf(caught));
+    const problem = problemOf(caught);
+    if (problem.field === 'start_price' && change.start !== undefined) throw caught;
+    return isOutdatedWrite(caught) ? t('studio.bulk.refused.edited') : reason(problem.code, problem);
   }
 }
 
@@ -36,6 +49,7 @@ const changeOf = ({ start, step, duration, preset }: Fields): BulkChange => ({
 });
 
 interface BulkEditProps {
+  show: string;
   lots: Lot[];
   preBids: number;
   onDone: () => void;
@@ -43,29 +57,41 @@ interface BulkEditProps {
 }
 
 /** Closing the dialog stops after the current lot. */
-export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps): VNode {
+export function BulkEditDialog({ show, lots, preBids, onDone, onClose }: BulkEditProps): VNode {
   const [fields, setFields] = useState<Fields>({ start: '', step: '', duration: '', preset: '' });
   const [progress, setProgress] = useState<number | undefined>(undefined);
   const [failures, setFailures] = useState<string[]>([]);
+  const [shown] = useState(() => new Map<string, ListedTerms>(lots.map((lot) => [lot.auction, lot])));
+  const action = useAction();
   const [closed] = useState(() => new AbortController());
   useEffect(() => () => closed.abort(), [closed]);
   const [currency = '', otherCurrency] = new Set(lots.map((lot) => lot.currency));
   const change = changeOf(fields);
   const isWrong = (name: 'start' | 'step') => fields[name] !== '' && !parseMoney(fields[name], currency).ok;
   const canSave = Object.keys(change).length > 0 && !isWrong('start') && !isWrong('step') && progress === undefined;
-  const save = async (event: Event) => {
-    event.preventDefault();
-    if (!canSave) return;
+  const editAll = async () => {
     const failed: string[] = [];
     for (const [index, lot] of lots.entries()) {
       setProgress(index + 1);
-      const why = await editLot(lot, change);
+      const why = await editLot(lot, change, shown);
       if (closed.signal.aborted) return;
       if (why) failed.push(`${t('show.lot', { n: shownNumber(lot) })}: ${why}`);
     }
-    setProgress(undefined);
     setFailures(failed);
     if (failed.length === 0) onDone();
+  };
+  const save = () => action.run(() => editAll().finally(() => setProgress(undefined)));
+  const confirmAndSave = async () => {
+    const start = parseMoney(fields.start, currency);
+    const raised = lots.filter((lot) => start.ok && start.minor > lot.start_price).map(({ auction }) => auction);
+    const count = raised.length > 0 ? await sumPreBids(show, raised) : 0;
+    if (count === 0) return save();
+    const [title, text] = [tn('studio.preBids', count), t('studio.preBids.some')];
+    confirmAction({ title, text, yes: t('studio.preBids.save') }, save);
+  };
+  const submit = (event: Event) => {
+    event.preventDefault();
+    if (canSave && !action.isBusy) action.run(confirmAndSave);
   };
   const bind = (name: keyof Fields) => ({
     name: `bulk-${name}`,
@@ -74,7 +100,7 @@ export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps
   });
   return (
     <Dialog title={tn('studio.bulk.editTitle', lots.length)} testId="bulk-edit" onClose={onClose}>
-      <form class="stack" onSubmit={(event) => void save(event)} noValidate>
+      <form class="stack" onSubmit={submit} noValidate>
         <p class="hint">{t(otherCurrency ? 'studio.bulk.currencies' : 'studio.bulk.editHint')}</p>
         <div class="field-pair">
           {currency &&
@@ -83,6 +109,7 @@ export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps
               <AmountField
                 key={name}
                 {...bind(name)}
+                apiField={name === 'start' ? 'start_price' : 'increments'}
                 label={`studio.field.${name}`}
                 currency={currency}
                 error={isWrong(name) ? 'studio.err.price' : undefined}
@@ -112,6 +139,7 @@ export function BulkEditDialog({ lots, preBids, onDone, onClose }: BulkEditProps
             </ul>
           </div>
         )}
+        <ErrorLine problem={action.problem} />
         <button type="submit" class="button big" aria-disabled={!canSave}>
           {progress === undefined ? t('ui.save') : t('studio.bulk.saving', { n: progress, total: lots.length })}
         </button>

@@ -1,38 +1,49 @@
 /** The sheet that edits a waiting lot. It asks before a change discards pre-bids. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Body } from '../../../core/draft';
+import type { Body, OwnAuction } from '../../../core/draft';
 import { discardedPreBids } from '../../../core/lotedits';
-import { type Lot, shownNumber } from '../../../core/show';
-import type { Auction } from '../../../core/types';
+import { type Lot, type Show, shownNumber } from '../../../core/show';
 import { t, tn } from '../../../i18n';
 import { changeLot, countPreBids, removeLot } from '../../../net/studio';
 import { useSingleAction } from '../../../state/action';
 import type { ShowRoom } from '../../../state/show';
-import { Confirm } from '../../kit/dialog';
+import { Confirm, confirmDiscard } from '../../kit/dialog';
 import { ErrorLine } from '../../kit/states';
 import { ListingEditor } from '../editors';
 import { useLabelField } from './label';
 
+const CONFIRM_LABELS = {
+  all: 'studio.preBids.save',
+  some: 'studio.preBids.save',
+  remove: 'studio.lot.remove',
+  photos: 'goods.add',
+} as const;
+
 interface Warning {
-  change: 'all' | 'some' | 'remove';
+  change: 'all' | 'some' | 'remove' | 'photos';
   count: number;
   resolve: (isConfirmed: boolean) => void;
 }
 
 interface LotEditorProps {
   room: ShowRoom;
+  show: Show;
   lot: Lot;
-  auction: Auction;
+  auction: OwnAuction;
   preBids: number;
   onDuplicate: () => void;
   onClose: () => void;
 }
 
-export function LotEditor({ room, lot, auction, preBids, onDuplicate, onClose }: LotEditorProps): VNode {
+/** For a button that closes the sheet without saving it. */
+const leave = ({ currentTarget }: { currentTarget: Element }, proceed: () => void): void =>
+  confirmDiscard(proceed, currentTarget.closest('dialog') ?? undefined);
+
+export function LotEditor({ room, show, lot, auction, preBids, onDuplicate, onClose }: LotEditorProps): VNode {
   const [warning, warn] = useState<Warning | undefined>(undefined);
   const action = useSingleAction();
-  const label = useLabelField(room, lot);
+  const label = useLabelField(room, show, lot);
   const confirm = async (change: Warning['change'] | 'none'): Promise<boolean> => {
     if (change === 'none') return true;
     // Counted now, because a pre-bid may have arrived while the sheet was open.
@@ -50,27 +61,40 @@ export function LotEditor({ room, lot, auction, preBids, onDuplicate, onClose }:
     room.changed(await changeLot(room.id, auction.id, toggle));
     onClose();
   };
+  const beforeSave = async (shown: OwnAuction, body: Body, save: () => void) => {
+    if (await confirm(discardedPreBids(shown, body))) label.save(save);
+  };
   return (
     <>
       <ListingEditor
         auction={auction}
         title={t('show.lot', { n: shownNumber(lot) })}
-        confirm={async (body: Body) => (await confirm(discardedPreBids(auction, body))) && label.save()}
-        onSaved={() => undefined}
+        beforeSave={beforeSave}
+        confirmAddingMedia={() => confirm('photos')}
         onClose={onClose}
       >
         <div class="lever-row">
-          <button type="button" class="button small soft" data-action={toggle} onClick={() => action.run(skip)}>
+          <button
+            type="button"
+            class="button small soft"
+            data-action={toggle}
+            onClick={(event) => leave(event, () => action.run(skip))}
+          >
             {t(`studio.bulk.${toggle}`)}
           </button>
-          <button type="button" class="button small soft" data-action="duplicate" onClick={onDuplicate}>
+          <button
+            type="button"
+            class="button small soft"
+            data-action="duplicate"
+            onClick={(event) => leave(event, onDuplicate)}
+          >
             {t('prepare.duplicate')}
           </button>
           <button
             type="button"
             class="button small ghost-danger"
             data-action="remove"
-            onClick={() => action.run(remove)}
+            onClick={(event) => leave(event, () => action.run(remove))}
           >
             {t('studio.lot.remove')}
           </button>
@@ -84,7 +108,7 @@ export function LotEditor({ room, lot, auction, preBids, onDuplicate, onClose }:
           danger
           title={tn('studio.preBids.title', warning.count)}
           text={t(`studio.preBids.${warning.change}`)}
-          yes={t(warning.change === 'remove' ? 'studio.lot.remove' : 'studio.preBids.save')}
+          yes={t(CONFIRM_LABELS[warning.change])}
           onYes={() => warning.resolve(true)}
           onNo={() => warning.resolve(false)}
         />

@@ -1,40 +1,46 @@
-/** The field for a seller's own lot number. It can be saved alone, which leaves the draft and its reserve untouched. */
+/** The field for a seller's own lot number. It can be saved alone, which leaves the draft untouched. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
-import { type Lot, shownNumber } from '../../../core/show';
+import { useEffect, useRef } from 'preact/hooks';
+import { type Lot, lotNumber, type Show } from '../../../core/show';
 import { t } from '../../../i18n';
-import { problemOf } from '../../../net/api';
-import { labelLot } from '../../../net/studio';
-import { useSingleAction } from '../../../state/action';
+import { getOwnShow, labelLot } from '../../../net/studio';
+import { useEditor } from '../../../state/editor';
 import type { ShowRoom } from '../../../state/show';
-import { ErrorLine } from '../../kit/states';
+import { EditorStatus } from '../../kit/editorstatus';
 import { Field } from '../fields';
 
 const LABEL_MAX = 12;
 
-/** `save` resolves to whether the label was accepted. */
-export function useLabelField(room: ShowRoom, lot: Lot): { field: VNode; save: () => Promise<boolean> } {
-  const [typed, setTyped] = useState<string | undefined>(undefined);
-  const [isRefused, setIsRefused] = useState(false);
+interface LabelField {
+  field: VNode;
+  /** Calls `onSaved` once the label is stored, or at once if it is unchanged. */
+  save: (onSaved?: () => void) => void;
+}
+
+export function useLabelField(room: ShowRoom, show: Show, { auction }: Lot): LabelField {
+  const editor = useEditor({
+    record: show,
+    toDraft: (record: Show) => ({ label: lotNumber(record, auction) ?? '' }),
+    load: () => getOwnShow(show.id),
+  });
   const input = useRef<HTMLInputElement>(null);
-  const action = useSingleAction();
-  const save = async () => {
-    if (typed === undefined) return true;
-    setIsRefused(false);
-    try {
-      room.changed(await labelLot(room.id, lot.auction, typed.trim() || null));
-      setTyped(undefined);
-      return true;
-    } catch (caught) {
-      if (!['invalid', 'label_taken'].includes(problemOf(caught).code)) throw caught;
-      setIsRefused(true);
-      input.current?.focus();
-      return false;
-    }
+  const isRefused = ['invalid', 'label_taken'].includes(editor.problem?.code ?? '');
+  useEffect(() => {
+    if (isRefused) input.current?.focus();
+  }, [editor.problem]);
+  const save: LabelField['save'] = (onSaved) => {
+    if (!editor.isEdited) return onSaved?.();
+    editor.save(
+      (shown) => labelLot(shown, auction, editor.draft.label.trim() || null),
+      (saved) => {
+        room.changed(saved);
+        onSaved?.();
+      },
+    );
   };
   const submit = (event: Event) => {
     event.preventDefault();
-    action.run(save);
+    save();
   };
   const field = (
     <form onSubmit={submit} noValidate>
@@ -52,16 +58,19 @@ export function useLabelField(room: ShowRoom, lot: Lot): { field: VNode; save: (
               type="text"
               autocomplete="off"
               maxLength={LABEL_MAX}
-              value={typed ?? shownNumber(lot)}
-              onInput={(event) => setTyped(event.currentTarget.value)}
+              value={editor.draft.label}
+              onInput={(event) => editor.change({ label: event.currentTarget.value })}
             />
-            <button type="submit" class="button soft" aria-disabled={typed === undefined}>
+            <button type="submit" class="button soft" aria-disabled={!editor.isEdited}>
               {t('studio.label.save')}
             </button>
           </div>
         )}
       </Field>
-      <ErrorLine problem={action.problem} />
+      <EditorStatus
+        editor={isRefused ? { ...editor, problem: undefined } : editor}
+        labels={{ label: t('studio.label') }}
+      />
     </form>
   );
   return { field, save };

@@ -4,7 +4,8 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Lot, type Show } from '../../../core/show';
 import { inOrder, isWaiting, moveTo } from '../../../core/studio';
 import { t } from '../../../i18n';
-import { reorderLots } from '../../../net/studio';
+import { isOutdatedWrite } from '../../../net/precondition';
+import { getOwnShow, reorderLots, type ShownQueue } from '../../../net/studio';
 import type { Action } from '../../../state/action';
 import type { ShowRoom } from '../../../state/show';
 import { announce } from '../../announce';
@@ -18,17 +19,35 @@ export interface Reordering {
   drag: (lot: Lot) => void;
 }
 
+/** Moves lots to the front. If the queue is no longer as it was shown, this fails and shows the current one. */
+export async function saveOrder(room: ShowRoom, shown: ShownQueue, order: string[]): Promise<Show> {
+  try {
+    const saved = await reorderLots(shown, order);
+    room.changed(saved);
+    return saved;
+  } catch (caught) {
+    if (isOutdatedWrite(caught)) room.changed(await getOwnShow(room.id));
+    throw caught;
+  }
+}
+
+/** The text of a failure of `saveOrder`, or of any other request. */
+export const orderError = ({ problem, error }: Action): string | undefined =>
+  problem?.status === 412 ? t('studio.orderChanged') : error;
+
 /** Shows a new order at once, and sends the changes one at a time so that the last one wins. */
 function useOrder(
   room: ShowRoom,
+  show: Show,
   action: Action,
 ): { order: string[]; preview: (order: string[]) => void; save: (order: string[]) => void } {
   const [order, preview] = useState<string[]>([]);
-  const lastRequest = useRef<Promise<unknown>>(Promise.resolve());
+  const lastRequest = useRef<Promise<Show | undefined>>(Promise.resolve(undefined));
   const save = (next: string[]) => {
     preview(next);
+    // A move that was made on top of an unconfirmed one rests on that one's result.
     const request = lastRequest.current
-      .then(async () => room.changed(await reorderLots(room.id, next)))
+      .then((own) => saveOrder(room, own && own.version > show.version ? own : show, next))
       .finally(() => preview((shown) => (shown === next ? [] : shown)));
     lastRequest.current = request.catch(() => undefined);
     action.run(() => request);
@@ -53,7 +72,7 @@ function followDrag(list: HTMLElement, onMove: (index: number) => void, onEnd: (
 }
 
 export function useReordering(room: ShowRoom, show: Show, action: Action): Reordering {
-  const { order, preview, save } = useOrder(room, action);
+  const { order, preview, save } = useOrder(room, show, action);
   const [dragged, setDragged] = useState<string | undefined>(undefined);
   const list = useRef<HTMLOListElement>(null);
   const refocus = useRef<HTMLElement | null>(null);

@@ -24,16 +24,21 @@ async function priceError(show: string, lot: Lot, price: number): Promise<Key | 
 export function RunNowDialog({ room, lot, onClose }: { room: ShowRoom; lot: Lot; onClose: () => void }): VNode {
   const { auction: id, currency } = lot;
   const action = useSingleAction();
-  const [price, setPrice] = useState(plainMoney(lot.start_price, currency));
-  const [durationMs, setDurationMs] = useState(lot.duration_ms);
+  // A field that the seller leaves alone follows the lot, and is not sent.
+  const [typedPrice, setPrice] = useState<string | undefined>(undefined);
+  const [chosenMs, setDurationMs] = useState<number | undefined>(undefined);
+  const [price, durationMs] = [typedPrice ?? plainMoney(lot.start_price, currency), chosenMs ?? lot.duration_ms];
   const [error, setError] = useState<Key | undefined>(undefined);
   const start = async () => {
     const parsed = parseMoney(price, currency);
     const wrong = parsed.ok ? await priceError(room.id, lot, parsed.minor) : 'studio.err.price';
     setError(wrong);
     if (!parsed.ok || wrong) return;
-    const isChanged = parsed.minor !== lot.start_price || durationMs !== lot.duration_ms;
-    const terms = { start_price: parsed.minor, duration_ms: durationMs };
+    const terms = {
+      ...(parsed.minor !== lot.start_price && { start_price: parsed.minor }),
+      ...(durationMs !== lot.duration_ms && { duration_ms: durationMs }),
+    };
+    const isChanged = Object.keys(terms).length > 0;
     room.changed(await (isChanged ? startLotWith(room.id, id, terms) : startLot(room.id, id)));
     onClose();
     // On a phone, the queue covers the running lot's controls.
@@ -50,7 +55,14 @@ export function RunNowDialog({ room, lot, onClose }: { room: ShowRoom; lot: Lot;
         <LotSummary lot={lot}>{termsLine(lot)}</LotSummary>
       </div>
       <div class="field-pair">
-        <AmountField name="run-start" label="studio.field.start" currency={currency} value={price} onInput={setPrice} />
+        <AmountField
+          name="run-start"
+          apiField="start_price"
+          label="studio.field.start"
+          currency={currency}
+          value={price}
+          onInput={setPrice}
+        />
         <DurationField name="run-duration" value={durationMs} onChange={setDurationMs} />
       </div>
       {room.show.value?.stream == null && (
@@ -58,7 +70,7 @@ export function RunNowDialog({ room, lot, onClose }: { room: ShowRoom; lot: Lot;
           {t('studio.noVideo.text', { title: lot.title })}
         </p>
       )}
-      <ErrorLine text={error ? t(error) : action.error} />
+      <ErrorLine problem={action.problem} text={error && t(error)} />
     </Confirm>
   );
 }

@@ -2,13 +2,17 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { searchLots } from '../../../core/lotsearch';
+import { type OrderDetails, progressOf } from '../../../core/order';
 import { type Lot, type Show } from '../../../core/show';
 import { isWaiting } from '../../../core/studio';
 import { money, t } from '../../../i18n';
+import type { OwnReserve } from '../../../net/listings';
 import { changeLot, listRecentSales } from '../../../net/studio';
 import { useAction } from '../../../state/action';
 import { usePolling } from '../../../state/polling';
+import { useReserves } from '../../../state/reserves';
 import type { ShowRoom } from '../../../state/show';
+import { confirmAction } from '../../kit/dialog';
 import { GuardedButton } from '../../kit/guarded';
 import { LotSearch, NoMatch } from '../../kit/lotsearch';
 import { ErrorLine } from '../../kit/states';
@@ -21,6 +25,16 @@ const SALES_POLL_MS = 5_000;
 
 const startedLots = (show: Show): Lot[] => show.lots.filter((lot) => !isWaiting(lot)).toReversed();
 
+/** Relisting leaves a sale standing, so the same item could be sold twice. `sale` is missing if it is not a recent one. */
+function confirmRelist(lot: Lot, sale: OrderDetails | undefined, relist: () => void): void {
+  const progress = sale && progressOf(sale);
+  if (!lot.winner || progress === 'canceled') return relist();
+  const values = { title: lot.title, name: lot.winner_name ?? '', amount: money(lot.price, lot.currency) };
+  const isPaid = progress === 'paid' || progress === 'shipped' || progress === 'delivered';
+  const title = t(isPaid ? 'studio.relist.paid' : 'studio.relist.sold');
+  confirmAction({ title, text: t('studio.relist.text', values), yes: t('studio.again') }, relist);
+}
+
 export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode {
   const action = useAction();
   const [query, setQuery] = useState('');
@@ -29,6 +43,7 @@ export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode 
   );
   const hasSales = started.some(({ winner }) => winner);
   const { data: sales = [] } = usePolling(SALES_POLL_MS, hasSales ? listRecentSales : undefined, [hasSales]);
+  const { data: reserves } = useReserves(show);
   if (started.length === 0) return <p class="empty">{t('studio.lot.noResults')}</p>;
   const shown = searchLots(started, query);
   return (
@@ -41,9 +56,16 @@ export function SoldLots({ room, show }: { room: ShowRoom; show: Show }): VNode 
       <ol data-testid="started">
         {shown.map((lot, index) => {
           const relist = async () => room.changed(await changeLot(show.id, lot.auction, 'relist'));
-          const unpaid = sales.find((sale) => sale.auction === lot.auction && isAwaitingBuyer(sale));
+          const offers = sales.filter((sale) => sale.auction === lot.auction).toSorted((a, b) => b.offer - a.offer);
+          const unpaid = offers.find(isAwaitingBuyer);
           return (
-            <StartedLot key={lot.auction} lot={lot} index={index} onRelist={() => action.run(relist)}>
+            <StartedLot
+              key={lot.auction}
+              lot={lot}
+              index={index}
+              reserve={reserves?.[lot.auction]}
+              onRelist={() => confirmRelist(lot, offers[0], () => action.run(relist))}
+            >
               {unpaid && !lot.relisted_as && <UnpaidLot sale={unpaid} position={index} relist={relist} />}
             </StartedLot>
           );
@@ -60,11 +82,13 @@ export const searchStarted = (show: Show, query: string): Lot[] =>
 export function StartedLot({
   lot,
   index,
+  reserve,
   onRelist,
   children,
 }: {
   lot: Lot;
   index: number;
+  reserve?: OwnReserve | undefined;
   onRelist?: () => void;
   children?: ComponentChildren;
 }): VNode {
@@ -72,7 +96,7 @@ export function StartedLot({
   return (
     <li class="queue-row" data-lot={lot.auction} data-status={lot.status}>
       <div class="queue-lot">
-        <LotSummary lot={lot}>
+        <LotSummary lot={lot} reserve={reserve}>
           {winner ? (
             <>
               <b class="queue-sold">{money(lot.price, lot.currency)}</b> ·{' '}

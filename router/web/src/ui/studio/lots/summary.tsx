@@ -2,17 +2,21 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { type Lot, shownNumber } from '../../../core/show';
 import { money, t, tn } from '../../../i18n';
+import type { OwnReserve } from '../../../net/listings';
 import { uploads } from '../../../state/uploads';
 import { Cover } from '../../cover';
 import { durationLabel } from '../fields';
+import { ReserveText } from '../reserve';
 
 export function LotSummary({
   lot,
   preBids = 0,
+  reserve,
   children,
 }: {
   lot: Lot;
   preBids?: number | undefined;
+  reserve?: OwnReserve | undefined;
   children: ComponentChildren;
 }): VNode {
   return (
@@ -24,6 +28,7 @@ export function LotSummary({
       <span class="queue-text">
         <strong class="clamp">{lot.title}</strong>
         <span class="truncate money">{children}</span>
+        <ReserveText reserve={reserve} currency={lot.currency} />
         {preBids > 0 && (
           <b class="badge accent" data-testid="pre-bid-count">
             {tn('studio.preBids', preBids)}
