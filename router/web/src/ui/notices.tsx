@@ -16,7 +16,7 @@ import { listNotifications } from '../net/social';
 import { watch } from '../net/watch';
 import { reportLocale } from '../state/locale';
 import { type Summary, summary } from '../state/mine';
-import { Banners, MAX_BANNERS, showBanner } from './inbox/banners';
+import { Banners, keepBanners, MAX_BANNERS, showBanner } from './inbox/banners';
 
 /** A show that goes live invalidates all of its followers at once. */
 const SPREAD_MS = 1_000;
@@ -29,7 +29,7 @@ const FOLLOWED_MAX = 30;
 
 /** A show that went live longer ago than this is no longer announced. */
 const LIVE_NEWS_MS = 30 * 60_000;
-/** The same for a reminder, whose lot has probably closed by then. */
+/** The same for a reminder. */
 const REMINDER_NEWS_MS = 10 * 60_000;
 
 /** A notice about one auction. The edge may send a kind that this page has no text for. */
@@ -43,15 +43,23 @@ function announceShow(show: string, topic: string, text: string): void {
   showBanner({ key: `live/${show}`, kind: 'live', topic, url: href({ page: 'show', id: show }), text, tag: show });
 }
 
-/** Announces the followed sellers who have just gone live, and the lots whose reminders were just sent. */
-function announceShows(all: Summary['live'], reminders: Summary['reminders']): void {
+const reminderKey = ({ auction, sent_at_ms: at }: Summary['reminders'][number]): string => `reminder/${auction}/${at}`;
+
+/** Announces the reminders that were just sent. The summary drops one when its lot closes, and its banner goes with it. */
+function announceReminders(reminders: Summary['reminders']): void {
+  keepBanners('reminder', reminders.map(reminderKey));
   // The query in the URL shows the notice inside the show's room too.
-  for (const { auction, show, title, sent_at_ms: at } of reminders.slice(0, MAX_BANNERS)) {
+  for (const reminder of reminders.slice(0, MAX_BANNERS)) {
+    const { auction, show, title, sent_at_ms: at } = reminder;
     if (Date.now() - (at ?? 0) >= REMINDER_NEWS_MS) break;
     const url = `${href({ page: 'show', id: show })}?lot=${auction}`;
     const text = t('notice.reminder', { title });
-    showBanner({ key: `reminder/${auction}/${at}`, kind: 'reminder', topic: 'reminders', url, text, tag: `reminder ${auction}` });
+    showBanner({ key: reminderKey(reminder), kind: 'reminder', topic: 'reminders', url, text, tag: `reminder ${auction}` });
   }
+}
+
+/** Announces the followed sellers who have just gone live. */
+function announceShows(all: Summary['live']): void {
   for (const { show, seller_name: seller, title } of all.filter(({ at_ms }) => Date.now() - at_ms < LIVE_NEWS_MS).slice(0, MAX_BANNERS)) {
     announceShow(show, 'following', t('notice.live', { seller, title }));
   }
@@ -80,7 +88,8 @@ function follow(me: string): () => void {
       if (offers.length > 0 && unread.purchases > 0 && hasChanged) offered.run();
       summary.value = told.summary;
       setAuctions(told.summary.auctions);
-      announceShows(told.summary.live, told.summary.reminders);
+      announceReminders(told.summary.reminders);
+      announceShows(told.summary.live);
       if (saved) announceShow(saved.show, 'reminders', t('notice.begun', { title: saved.title }));
     }
     if (!('a' in told) || told.a == null || !joined.has(told.a)) return;
@@ -122,7 +131,7 @@ function follow(me: string): () => void {
   };
   const shows = refetcher(async (stopped) => {
     const found = await listNotifications(stopped);
-    if (!stopped.aborted) announceShows(found.items, found.reminders);
+    if (!stopped.aborted) announceShows(found.items);
   });
   const offered = refetcher(announceOffers);
   const unwatch = watch('bidder', { what: 'summary' }, (change) => {

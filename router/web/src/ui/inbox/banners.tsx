@@ -40,6 +40,11 @@ function dismiss(key: string): void {
   banners.value = banners.peek().filter((banner) => banner.key !== key);
 }
 
+/** Removes the banners of a kind that no longer apply. */
+export function keepBanners(kind: string, keys: string[]): void {
+  banners.value = banners.peek().filter((banner) => banner.kind !== kind || keys.includes(banner.key));
+}
+
 /** A user who is on the banner's page sees the news there, and is not told on leaving. */
 export function showBanner(banner: Banner): void {
   if (summary.peek()?.muted?.includes(banner.topic)) return;
