@@ -82,7 +82,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   studioShow: () => withStrings(import('./pages/studioshow'), 'studio', 'prepare'),
   prepare: () => withStrings(import('./pages/prepare'), 'studio', 'prepare', 'moderation'),
 
-  cluster: () => withStrings(import('./pages/cluster'), 'cluster'),
+  cluster: () => withStrings(import('./pages/cluster'), 'cluster', 'audit'),
 
   me: () => withStrings(import('./pages/me'), 'orders', 'discovery', 'inbox'),
   activity: () => withStrings(import('./pages/activity'), 'inbox'),

@@ -131,12 +131,12 @@ for (const [lang, width, height] of [['en', 1280, 800], ['ko', 390, 844]]) {
     // It is written down, and why.
     await awaitDeed(page, 'a fake');
     await openTab(page, 'audit');
-    await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`);
+    await page.waitForSelector(`${b.at('deeds')} li [data-subject="${auction.id}"]`);
     await b.shot(page, `staff-deeds-${lang}-${width}`, { fullPage: true });
     await page.click(`${b.at('deeds')} [data-filter=read]`);
-    await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`, { state: 'detached' });
+    await page.waitForSelector(`${b.at('deeds')} li [data-subject="${auction.id}"]`, { state: 'detached' });
     await page.click(`${b.at('deeds')} [data-filter=action]`);
-    await page.waitForSelector(`${b.at('deeds')} li >> text=${auction.id}`);
+    await page.waitForSelector(`${b.at('deeds')} li [data-subject="${auction.id}"]`);
     await retry(page, `staff-work-${lang}-${width}`);
 
     // Shut out, ann has no session any more: the page that she has open says so by itself.
@@ -307,6 +307,7 @@ test('a banned user is told so, downloads their data, deletes the account and st
 
   await signInAfresh();
   assert.match(await page.textContent(b.at('banned-dialog')), /Your account is banned/);
+  assert.equal(await page.textContent(b.at('ban-reason')), 'Reason: fraud');
   assert.equal(new URL(page.url()).hash, '');
   await b.shot(page, 'banned-en-390');
   const [file] = await Promise.all([page.waitForEvent('download'), page.click(b.at('export'))]);

@@ -15,6 +15,8 @@ export const listAuditEntries = (cursor?: string, kind?: 'action' | 'read') =>
     hat: 'bidder',
   });
 
+export const getShow = (id: string) => ask('get', '/api/v1/shows/{id}', { at: { id }, hat: 'bidder' });
+
 /** Image and video jobs that have not finished, the failed ones first. */
 export const listMediaJobs = (limit: number, signal: AbortSignal) =>
   ask('get', '/api/v1/admin/media-jobs', { query: { limit }, hat: 'bidder', signal });

@@ -21,7 +21,7 @@ const Disputes = lazy(async () => (await import('../ui/staff/disputes')).Dispute
 const Users = lazy(async () => (await import('../ui/staff/users')).Users);
 const Auctions = lazy(async () => (await import('../ui/staff/auctions')).Auctions);
 const Work = lazy(async () => (await import('../ui/work')).Work);
-const AuditLog = lazy(async () => (await import('../ui/staff/records')).AuditLog);
+const AuditLog = lazy(async () => (await withStrings(import('../ui/staff/records'), 'audit', 'cluster')).AuditLog);
 const Orders = lazy(async () => (await withStrings(import('../ui/staff/sales'), 'orders')).SalesTab);
 const Books = lazy(async () => (await withStrings(import('../ui/staff/books'), 'orders', 'books')).BooksTab);
 const Payouts = lazy(async () => (await import('../ui/bank/files')).BankFilesTab);

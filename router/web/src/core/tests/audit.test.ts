@@ -1,54 +1,65 @@
 import { expect, it } from 'vitest';
-import { parseAuditAction, parseAuditRead, splitOutcome } from '../audit';
+import { audit } from '../../i18n/en/audit';
+import { auditParser, parseAmount, subjectsOf } from '../audit';
+
+const parse = auditParser(Object.entries(audit).filter(([key]) => key.startsWith('audit.did.')));
 
 it.each([
-  ['cancel c8nbqrec0a', { action: 'cancel', kind: 'auction', target: 'c8nbqrec0a' }],
-  ['Canceled auction jar', { action: 'cancel', kind: 'auction', target: 'jar' }],
-  ['Set the roles of user m-1 to none', { action: 'roles', kind: 'user', target: 'm-1', roles: [] }],
-  [
-    'Set the roles of user m-1 to bidder, seller',
-    { action: 'roles', kind: 'user', target: 'm-1', roles: ['bidder', 'seller'] },
-  ],
-  ['unban m-ce80', { action: 'unban', kind: 'user', target: 'm-ce80' }],
-  [
-    'roles of m-ce80: seller auditor',
-    { action: 'roles', kind: 'user', target: 'm-ce80', roles: ['seller', 'auditor'] },
-  ],
-  ['roles of m-ce80: ', { action: 'roles', kind: 'user', target: 'm-ce80', roles: [] }],
-])('parses "%s"', (text, expected) => expect(parseAuditAction(text)).toEqual(expected));
-
-it.each(['', 'ban', 'archive c8nbqrec0a', 'retry film of tea', 'cancel a&tab=users'])(
-  'leaves "%s" unparsed',
-  (text) => {
-    expect(parseAuditAction(text)).toBeUndefined();
-  },
-);
+  ['Canceled auction jar', 'auction.cancel', { auction: 'jar' }],
+  ['Canceled overdue order jar#2', 'order.overdue', { orders: 'jar#2' }],
+  ['Set the roles of user m-1 to bidder, seller', 'user.roles', { user: 'm-1', roles: 'bidder, seller' }],
+  ['Pinned “a [b: c]” in the chat of jar', 'chat.pin', { text: 'a [b: c]', room: 'jar' }],
+  ['Exported a.csv of seller m-1', 'export.seller', { id: 'a.csv', user: 'm-1' }],
+  ['cancel c8nbqrec0a', 'auction.cancel', { auction: 'c8nbqrec0a' }],
+  ['unban m-ce80', 'user.unban', { user: 'm-ce80' }],
+  ['roles of m-ce80: seller auditor', 'user.roles', { user: 'm-ce80', roles: 'seller, auditor' }],
+  ['roles of m-ce80: ', 'user.roles', { user: 'm-ce80', roles: 'none' }],
+  ['order jar: read the address', 'read.address', { orders: 'jar' }],
+  ['orders jar#2 tea-pot: read the addresses', 'read.addresses', { orders: 'jar#2, tea-pot' }],
+  ['export sales.xlsx: read the addresses', 'read.export', { id: 'sales.xlsx' }],
+])('parses "%s"', (text, key, blanks) => {
+  expect(parse(text)).toEqual({ key: `audit.did.${key}`, text, blanks, details: [] });
+});
 
 it.each([
-  ['order jar: read the address', { data: 'address', orders: [{ auction: 'jar', offer: 1 }] }],
-  [
-    'orders jar#2 tea-pot: read the addresses',
-    {
-      data: 'addresses',
-      orders: [
-        { auction: 'jar', offer: 2 },
-        { auction: 'tea-pot', offer: 1 },
-      ],
-    },
-  ],
-  ['order jar: read the messages', { data: 'messages', orders: [{ auction: 'jar', offer: 1 }] }],
-  ['export sales.xlsx: read the addresses', { data: 'export', orders: [] }],
-  ['Read the address of order jar#2', { data: 'address', orders: [{ auction: 'jar', offer: 2 }] }],
-  ['Read the addresses in the export sales.csv', { data: 'export', orders: [] }],
-  ['order jar: Ship', undefined],
-  ['order jar: read the future', undefined],
-  ['chat of jar: {"text":"order a: read the address"}', undefined],
-])('parses "%s" as a read', (text, expected) => expect(parseAuditRead(text)).toEqual(expected));
+  '',
+  'ban',
+  'cancel all',
+  'cancel a&tab=users',
+  'order jar: read the future',
+  'chat of jar: {"text":"order a: read the address"}',
+])('leaves "%s" unparsed', (text) => expect(parse(text)).toEqual({ text, blanks: {}, details: [] }));
 
 it.each([
   ['', undefined],
   [' (refused)', 'refused'],
   [' (outcome unknown)', 'unknown'],
-])('separates the outcome "%s"', (note, outcome) =>
-  expect(splitOutcome(`Banned user m-1${note}`)).toEqual({ text: 'Banned user m-1', outcome }),
-);
+])('separates the outcome "%s"', (note, outcome) => {
+  const entry = parse(`Resolved the dispute about order jar [outcome: refund]${note}`);
+  expect([entry.outcome, entry.details]).toEqual([outcome, [{ name: 'outcome', value: 'refund' }]]);
+});
+
+it('keeps a setting whole, whatever its text contains', () => {
+  const what = String.raw`Saved the site settings [name: "a; b → \"c\"]" → "x: y"; fees.processing_bps: 5 → null]`;
+  expect(parse(what).details).toEqual([
+    { name: 'name', before: 'a; b → "c"]', value: 'x: y' },
+    { name: 'fees.processing_bps', before: 5, value: null },
+  ]);
+});
+
+it('keeps the summary of an older entry about settings', () => {
+  expect(parse('Saved the tax settings with 3 rates; tax is on')).toMatchObject({
+    key: 'audit.did.site.tax',
+    details: [{ name: '', value: '3 rates, tax is on' }],
+  });
+});
+
+it('finds amounts and subjects', () => {
+  expect(parseAmount('-200 minor units of KRW')).toEqual({ minor: -200, currency: 'KRW' });
+  expect(subjectsOf('case', 'user-m-1')).toEqual([{ kind: 'user', id: 'm-1' }]);
+  expect(subjectsOf('orders', 'jar#2, pot')).toEqual([
+    { kind: 'auction', id: 'jar', offer: '2' },
+    { kind: 'auction', id: 'pot' },
+  ]);
+  expect(subjectsOf('text', 'jar')).toEqual([]);
+});

@@ -45,6 +45,4 @@ export const dashboard = {
   'dashboard.endShowText':
     'The stream stops and a running lot is canceled. Lots already sold stay sold. This can’t be undone.',
   'dashboard.showEnded': 'The show has ended',
-  'dashboard.audit.endShow': 'Ended show',
-  'dashboard.audit.export': 'Exported orders',
 } as const;

@@ -1,5 +1,6 @@
 /** The English strings, bundled as one chunk. Those of each area in `AreaKeys` are a chunk of their own. */
 import type { aftersale } from './aftersale';
+import type { audit } from './audit';
 import { bidders } from './bidders';
 import type { books } from './books';
 import type { cluster } from './cluster';
@@ -34,6 +35,7 @@ export const en = { ...bidders, ...ordercard, ...payments, ...room, ...shared, .
 
 export interface AreaKeys {
   aftersale: keyof typeof aftersale;
+  audit: keyof typeof audit;
   books: keyof typeof books;
   cluster: keyof typeof cluster;
   dashboard: keyof typeof dashboard;

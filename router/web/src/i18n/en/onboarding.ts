@@ -7,6 +7,7 @@ export const onboarding = {
   'banned.title': 'Your account is banned',
   'banned.text':
     'You can’t bid, sell or chat. You can still download your data or delete your account. Deleting it doesn’t lift the ban.',
+  'banned.reason': 'Reason: {reason}',
   'banned.erased': 'Your account has been deleted. The ban stays in place.',
   'banned.eraseRefused':
     'Your account has an unfinished auction, order or balance, so it can’t be deleted yet. Contact our staff to settle it.',

@@ -47,6 +47,4 @@ export const dashboard: Record<keyof typeof english, string> = {
   'dashboard.endShowText':
     '방송이 중단되고 진행 중인 경매는 취소돼요. 이미 낙찰된 상품은 그대로 유지되며, 종료는 되돌릴 수 없어요.',
   'dashboard.showEnded': '라이브를 종료했어요',
-  'dashboard.audit.endShow': '라이브 종료',
-  'dashboard.audit.export': '주문 내보내기',
 };

@@ -9,6 +9,7 @@ export const onboarding: Record<keyof typeof english, string> = {
   'banned.title': '이용이 정지된 계정이에요',
   'banned.text':
     '입찰, 판매, 채팅을 할 수 없어요. 내 데이터를 다운로드하거나 탈퇴할 수는 있어요. 탈퇴해도 이용 정지는 풀리지 않아요.',
+  'banned.reason': '사유: {reason}',
   'banned.erased': '탈퇴가 완료됐어요. 이용 정지는 유지돼요.',
   'banned.eraseRefused': '끝나지 않은 경매나 주문, 정산이 있어 아직 탈퇴할 수 없어요. 운영자에게 문의해 주세요.',
 

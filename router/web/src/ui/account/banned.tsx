@@ -1,6 +1,6 @@
-/** Tells a user who has signed in that their account is banned, and lets them download or delete its data. */
+/** Tells a user who has signed in why their account is banned, and lets them download or delete its data. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import { client } from '../../net/client';
 import { elsewhere, origin } from '../../net/origins';
@@ -77,6 +77,18 @@ function DataActions({ onErased }: { onErased: () => void }): VNode {
   );
 }
 
+function BanReason(): VNode {
+  const { problem, run } = useSingleAction();
+  const [reason, setReason] = useState<string | null>();
+  useEffect(() => run(async () => setReason((await ask('get', '/api/v1/me', {})).blocked)), []);
+  if (!reason) return <ErrorLine problem={problem} />;
+  return (
+    <p class="banner warn" data-testid="ban-reason">
+      {t('banned.reason', { reason })}
+    </p>
+  );
+}
+
 export function BannedDialog(): VNode {
   const [isErased, setErased] = useState(false);
   return (
@@ -84,6 +96,7 @@ export function BannedDialog(): VNode {
       <p class="muted" role="status">
         {t(isErased ? 'banned.erased' : 'banned.text')}
       </p>
+      {!isErased && <BanReason />}
       {!isErased && <DataActions onErased={() => setErased(true)} />}
     </Dialog>
   );

@@ -5,16 +5,16 @@ import { t } from '../../i18n';
 import { type AdminError, adminError, type AuditPage, getAudit } from '../../net/admin';
 import { listNames } from '../../net/api';
 import { overview } from '../../state/cluster';
-import { findNames, shownName } from '../../state/names';
+import { findNames } from '../../state/names';
 import { SkeletonRows } from '../kit/states';
-import { ErrorNote, formatDate, NodeText, Section, Table } from './parts';
-import { translateReport } from './wording';
+import { AuditEntryText, auditWords, findAuditNames, personName } from '../staff/auditentry';
+import { ErrorNote, formatDate, Section, Table } from './parts';
 
 const TOKEN_PREFIX = 'token-';
 
 export function Actor({ id }: { id: string }): VNode {
   useEffect(() => void findNames([id], listNames), [id]);
-  if (!id.startsWith(TOKEN_PREFIX)) return <span title={id}>{shownName(id) || id}</span>;
+  if (!id.startsWith(TOKEN_PREFIX)) return <span>{personName(id)}</span>;
   return (
     <span>
       <span class="badge accent">{t('cluster.token')}</span> {id.slice(TOKEN_PREFIX.length)}
@@ -29,7 +29,10 @@ export function AuditTab(): VNode {
   const load = (after?: AuditPage): void => {
     setError(undefined);
     getAudit(after?.next ?? undefined).then(
-      (page) => setLog({ ...page, items: [...(after?.items ?? []), ...page.items] }),
+      (page) => {
+        setLog({ ...page, items: [...(after?.items ?? []), ...page.items] });
+        return findAuditNames(page.items);
+      },
       (caught: unknown) => setError(adminError(caught)),
     );
   };
@@ -38,7 +41,7 @@ export function AuditTab(): VNode {
   const entries = log?.items ?? (error && overview.value?.audit.toReversed());
   const needle = filter.trim().toLowerCase();
   const shown = entries?.filter(({ who, what, why }) =>
-    [who, shownName(who), what, translateReport(what), why].join(' ').toLowerCase().includes(needle),
+    [who, personName(who), auditWords(what), why].join(' ').toLowerCase().includes(needle),
   );
   const tools = (
     <div class="row ops-search">
@@ -66,23 +69,25 @@ export function AuditTab(): VNode {
       {!shown && !error && <SkeletonRows />}
       {shown?.length === 0 && <p class="empty">{t('cluster.audit.none')}</p>}
       {shown && shown.length > 0 && (
-        <Table
-          label={t('cluster.tab.audit')}
-          heads={[t('cluster.col.time'), t('cluster.col.who'), t('cluster.col.action'), t('cluster.col.reason')]}
-        >
-          {shown.map((entry) => (
-            <tr key={`${entry.at_ms}/${entry.what}`} data-actor={entry.who}>
-              <td class="faint">{formatDate(entry.at_ms)}</td>
-              <td>
-                <Actor id={entry.who} />
-              </td>
-              <td class="wrap">
-                <NodeText text={entry.what} />
-              </td>
-              <td class="wrap">{entry.why}</td>
-            </tr>
-          ))}
-        </Table>
+        <div class="audit-table">
+          <Table
+            label={t('cluster.tab.audit')}
+            heads={[t('cluster.col.time'), t('cluster.col.who'), t('cluster.col.action'), t('cluster.col.reason')]}
+          >
+            {shown.map((entry) => (
+              <tr key={`${entry.at_ms}/${entry.what}`} data-actor={entry.who}>
+                <td class="faint">{formatDate(entry.at_ms)}</td>
+                <td>
+                  <Actor id={entry.who} />
+                </td>
+                <td class="wrap">
+                  <AuditEntryText what={entry.what} />
+                </td>
+                <td class="wrap">{entry.why}</td>
+              </tr>
+            ))}
+          </Table>
+        </div>
       )}
       {log?.next && (
         <button type="button" class="button soft" onClick={() => load(log)}>
