@@ -54,6 +54,7 @@ const UNCHECKED_FORMS: Record<string, string> = {
   'ui/staff/users.tsx': READS,
   'ui/studio/addlot.tsx': CREATES,
   'ui/studio/auction.tsx': 'sets the start time, and sends nothing that it read',
+  'ui/studio/lots/bulkedit.tsx': 'reads each lot again, and skips one whose listed terms have changed',
 };
 
 const SWITCH = 'turns one thing on or off';
@@ -62,7 +63,6 @@ const SWITCH = 'turns one thing on or off';
 const UNCONDITIONAL_WRITES: Record<string, string> = {
   '/api/v1/admin/guests/{id}/ban': SWITCH,
   '/api/v1/admin/site/logo': 'replaces the image with the one that the user chose',
-  '/api/v1/auctions/{id}': 'has the version in its body',
   '/api/v1/auctions/{id}/bidders/{who}': 'sets one bidder’s standing',
   '/api/v1/auctions/{id}/pre-bid': 'has the version in its body',
   '/api/v1/me/auctions/{id}': SWITCH,
