@@ -85,8 +85,16 @@ function expandKoreanUnits(text: string): string {
   return `${scaled / scale}.${String(scaled % scale).padStart(fraction.length, '0')}`;
 }
 
+/** Rewrites `1,250.50`, `1.250,50` and `1250,50` as `1250.50`. A comma that has two readings or none stays. */
+function withDecimalPoint(text: string, digits: number): string {
+  const isGrouped = /^[1-9]\d{0,2}(,\d{3})+(\.\d*)?$/.test(text);
+  const [, whole, fraction = ''] = /^(\d+|[1-9]\d{0,2}(?:\.\d{3})+),(\d+)$/.exec(text) ?? [];
+  if (whole === undefined || fraction.length > digits) return isGrouped ? text.replaceAll(',', '') : text;
+  return isGrouped ? text : `${whole.replaceAll('.', '')}.${fraction}`;
+}
+
 /**
- * Reads what a person typed: `12,000`, `₩12,000`, `12000원`, `1.2만`, `$12.50`, `12.5`, and `12,50` where a keyboard has no point. What could
+ * Reads what a person typed: `12,000`, `₩12,000`, `12000원`, `1.2만`, `$12.50`, `12.5`, and `12,50` or `1.250,50` with a decimal comma. What could
  * be read in two ways, one a hundred times the other, is refused, and so is another currency's sign.
  */
 export function parseMoney(text: string, currency: string): ParsedMoney {
@@ -98,9 +106,7 @@ export function parseMoney(text: string, currency: string): ParsedMoney {
   bare = [...bare].filter((one) => !/[\s_']/u.test(one) && !signs.includes(one)).join('');
   if (bare === '') return { ok: false, why: 'empty' };
   bare = expandKoreanUnits(bare);
-  if (/^\d{1,3}(,\d{3})+(\.\d*)?$/.test(bare)) bare = bare.replaceAll(',', '');
-  else if (digits > 0) bare = bare.replace(/^(\d+),(\d{1,2})$/, '$1.$2');
-  const match = /^(\d+)(?:\.(\d*))?$/.exec(bare);
+  const match = /^(\d+)(?:\.(\d*))?$/.exec(withDecimalPoint(bare, digits));
   if (!match) return { ok: false, why: 'format' };
   if ((match[2] ?? '').length > Math.max(2, digits)) return { ok: false, why: 'precision' };
   const fraction = (match[2] ?? '').replace(/0+$/, '');
@@ -111,10 +117,14 @@ export function parseMoney(text: string, currency: string): ParsedMoney {
   return { ok: true, minor };
 }
 
-/** Inserts thousands separators into a plain number. Returns any other text unchanged. */
-export function groupDigits(text: string): string {
-  const [, whole, fraction = ''] = /^([\d,]+)(\.\d*)?$/.exec(text) ?? [];
-  return whole === undefined ? text : whole.replaceAll(',', '').replace(/\B(?=(\d{3})+$)/g, ',') + fraction;
+/** A currency with decimals is grouped by no-break spaces, because the user may type a comma as the decimal mark. */
+const groupSeparator = (currency?: string): string => (currency && minorDigits(currency) > 0 ? '\u00a0' : ',');
+
+/** Inserts thousands separators into a plain number, by default commas. Returns any other text unchanged. */
+export function groupDigits(text: string, currency?: string): string {
+  const separator = groupSeparator(currency);
+  const [, whole, fraction = ''] = /^(\d*)([.,]\d*)?$/.exec(text.replaceAll(separator, '')) ?? [];
+  return whole === undefined ? text : whole.replace(/\B(?=(\d{3})+$)/g, separator) + fraction;
 }
 
 export interface AmountEdit {
@@ -126,13 +136,16 @@ export interface AmountEdit {
 }
 
 /**
- * Groups an amount after an edit, and keeps the caret after the same digit. Only our own commas move: one that the user
- * entered may be a decimal comma, and dropping it would multiply the amount by 100.
+ * Groups an amount after an edit, and keeps the caret after the same digit. Only our own separators move: a comma that the
+ * user entered may be a decimal comma, and dropping it would multiply the amount by 100.
  */
-export function regroup({ before, text, caret, isKeystroke }: AmountEdit): { text: string; caret: number } {
-  const grouped = groupDigits(text);
-  const hasForeignComma = text.includes(',') && !(isKeystroke && before === groupDigits(before));
+export function regroup({ before, text, caret, isKeystroke }: AmountEdit, currency: string): { text: string; caret: number } {
+  const [grouped, separator] = [groupDigits(text, currency), groupSeparator(currency)];
+  const hasForeignComma = separator === ',' && text.includes(',') && !(isKeystroke && before === groupDigits(before));
   if (hasForeignComma || grouped === text) return { text, caret };
-  const digitsBefore = text.slice(0, caret).replaceAll(',', '').length;
-  return { text: grouped, caret: new RegExp(`^(,?[^,]){${digitsBefore}}`).exec(grouped)?.[0].length ?? grouped.length };
+  const kept = text.slice(0, caret).replaceAll(separator, '').length;
+  return { text: grouped, caret: new RegExp(`^(${separator}?[^${separator}]){${kept}}`).exec(grouped)?.[0].length ?? grouped.length };
 }
+
+/** An amount as a field shows it: `12,000`, `1 250.50`. */
+export const fieldMoney = (minor: number, currency: string): string => groupDigits(plainMoney(minor, currency), currency);

@@ -17,12 +17,8 @@ export function AmountInput({ value, currency, onValue, inputRef, ...rest }: Amo
     // Changing the text would end an IME composition.
     if (inputType === 'insertCompositionText') return onValue(input.value);
     const isKeystroke = inputType.startsWith('delete') || /^[\d.]$/.test(data ?? '');
-    const next = regroup({
-      before: value,
-      text: input.value,
-      caret: input.selectionStart ?? input.value.length,
-      isKeystroke,
-    });
+    const caret = input.selectionStart ?? input.value.length;
+    const next = regroup({ before: value, text: input.value, caret, isKeystroke }, currency);
     if (next.text !== input.value) {
       input.value = next.text;
       input.setSelectionRange(next.caret, next.caret);

@@ -1,6 +1,6 @@
 // The room's pure logic: a bidder's standing, amounts as they are typed, and a show's results.
 import { describe, expect, it } from 'vitest';
-import { regroup } from '../money';
+import { parseMoney, regroup } from '../money';
 import { type Lot, type Show, withResult, wonBy } from '../show';
 import { isFarAbove, mergeOwnBids, NO_OWN_BIDS, standingOf } from '../standing';
 import type { Auction } from '../types';
@@ -37,33 +37,66 @@ it.each([
   },
 );
 
-const type = (keys: string) =>
-  [...keys].reduce(
-    (before, key) =>
-      regroup({ before, text: before + key, caret: before.length + 1, isKeystroke: /[\d.]/.test(key) }).text,
-    '',
-  );
+/** Types `keys` into a field that holds `text`, where `|` is the caret. `<` is Backspace. */
+function type(keys: string, currency: string, text = '|'): string {
+  let field = { text: text.replace('|', ''), caret: text.indexOf('|') };
+  for (const key of keys) {
+    const head = key === '<' ? field.text.slice(0, field.caret - 1) : field.text.slice(0, field.caret) + key;
+    const edit = { before: field.text, text: head + field.text.slice(field.caret), caret: head.length };
+    field = regroup({ ...edit, isKeystroke: /[\d.<]/.test(key) }, currency);
+  }
+  return field.text;
+}
 
 describe('typing an amount', () => {
   it.each([
     ['110000000', '110,000,000'],
-    ['1234.56', '1,234.56'],
     ['1,2500', '12,500'],
     ['15,50', '15,50'],
     ['3만5000', '3만5000'],
     ['1200만', '1,200만'],
-  ])('%s reads %s', (keys, text) => expect(type(keys)).toBe(text));
+  ])('%s reads %s in won', (keys, text) => expect(type(keys, 'KRW')).toBe(text));
 
-  it('keeps the caret after the edited digit', () => {
-    expect(regroup({ before: '123,456', text: '1293,456', caret: 3, isKeystroke: true })).toEqual({
-      text: '1,293,456',
-      caret: 4,
-    });
-    expect(regroup({ before: '1,234', text: ',234', caret: 0, isKeystroke: true })).toEqual({ text: '234', caret: 0 });
+  it.each([
+    ['|', '1250,50', 125_050],
+    ['|', '1.250,50', 125_050],
+    ['|', '1,250.50', 125_050],
+    ['|', '1250.5', 125_050],
+    ['|', '1 250,50', 125_050],
+    ['|', '1,250,000', 125_000_000],
+    ['|', '1.250.000,5', 125_000_050],
+    ['|', '1250,50<<<', 125_000],
+    ['|', '1250<', 12_500],
+    ['125\u00a00|50', ',', 125_050],
+    ['1\u00a02|50,50', '9', 1_295_050],
+    ['1|\u00a0250,50', '<', 25_050],
+    ['|', '1250,500', undefined],
+    ['|', '1.250', undefined],
+    ['|', '12,50,50', undefined],
+    ['1\u00a02|50,50', ',', undefined],
+  ])('into "%s", %s gives %s cents', (text, keys, minor) => {
+    const parsed = parseMoney(type(keys, 'EUR', text), 'EUR');
+    expect(parsed.ok ? parsed.minor : undefined).toBe(minor);
   });
 
-  it('keeps a pasted decimal comma', () => {
-    expect(regroup({ before: '1,000', text: '12,50', caret: 5, isKeystroke: false }).text).toBe('12,50');
+  it('reads a decimal comma before three digits only where it cannot group them', () => {
+    expect(parseMoney(type('1250,500', 'KWD'), 'KWD')).toEqual({ ok: true, minor: 1_250_500 });
+    expect(parseMoney(type('1,250', 'KWD'), 'KWD')).toEqual({ ok: false, why: 'format' });
+  });
+
+  it('keeps the caret after the edited digit', () => {
+    const edit = { before: '123,456', text: '1293,456', caret: 3, isKeystroke: true };
+    expect(regroup(edit, 'KRW')).toEqual({ text: '1,293,456', caret: 4 });
+    expect(type('<9', 'KRW', '1|,234')).toBe('9,234');
+    expect(type('999', 'EUR', '1|0,5')).toBe('19\u00a0990,5');
+  });
+
+  it.each([
+    ['12,50', 'KRW', '12,50'],
+    ['1250,50', 'EUR', '1\u00a0250,50'],
+    ['1.250,50', 'EUR', '1.250,50'],
+  ])('keeps the separators of a pasted %s', (text, currency, shown) => {
+    expect(regroup({ before: '1,000', text, caret: text.length, isKeystroke: false }, currency).text).toBe(shown);
   });
 });
 

@@ -19,7 +19,7 @@ describe('money in', () => {
 
   it.each([
     ['', 'KRW', 'empty'], ['₩', 'KRW', 'empty'], ['abc', 'KRW', 'format'], ['50000원', 'USD', 'format'], ['₩500', 'USD', 'format'], ['$100', 'KRW', 'format'], ['CA$17', 'USD', 'format'], ['5 USD', 'KRW', 'format'], ['-5', 'KRW', 'format'], ['1e5', 'KRW', 'format'], ['.5', 'USD', 'format'],
-    ['1.2.3', 'USD', 'format'], ['12,50', 'KRW', 'format'], ['1,2345', 'USD', 'format'], ['1.234,50', 'USD', 'format'], ['10.000', 'KRW', 'precision'], ['12.5', 'KRW', 'precision'], ['12.505', 'USD', 'precision'],
+    ['1.2.3', 'USD', 'format'], ['12,50', 'KRW', 'format'], ['1,2345', 'USD', 'format'], ['1.23,50', 'USD', 'format'], ['10.000', 'KRW', 'precision'], ['12.5', 'KRW', 'precision'], ['12.505', 'USD', 'precision'],
     ['1000000000000001', 'KRW', 'too_big'], ['99999999999999999999999', 'KRW', 'too_big'],
   ])('%s %s is refused: %s', (text, currency, why) => expect(parseMoney(text, currency)).toEqual({ ok: false, why }));
 });

@@ -1,7 +1,7 @@
 /** Places, changes and withdraws the user's pre-bid: a hidden maximum that takes effect when the lot opens. */
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { groupDigits, plainMoney } from '../../core/money';
+import { fieldMoney } from '../../core/money';
 import { checkPreBid } from '../../core/prebid';
 import { isFarAbove } from '../../core/standing';
 import { increment } from '../../core/terms';
@@ -70,7 +70,7 @@ function inputError(text: string, auction: Auction): string {
   const checked = checkPreBid(text, auction);
   if (checked.ok) return '';
   if (checked.why === 'buy_now') return t('prebid.belowBuyNow', { amount: money(buyNow ?? 0, currency) });
-  const amount = checked.why === 'low' ? money(least, currency) : groupDigits(plainMoney(least, currency));
+  const amount = checked.why === 'low' ? money(least, currency) : fieldMoney(least, currency);
   return t(`amount.${checked.why}`, { amount });
 }
 

@@ -1,6 +1,6 @@
 /** The field of a custom bid or a pre-bid, between buttons that lower and raise it by one increment. */
 import type { Ref, VNode } from 'preact';
-import { groupDigits, parseMoney, plainMoney } from '../../core/money';
+import { fieldMoney, parseMoney } from '../../core/money';
 import { stepAmount } from '../../core/terms';
 import type { Auction } from '../../core/types';
 import { locale, money, t } from '../../i18n';
@@ -33,7 +33,7 @@ export function BidStepper({ id, label, auction, least, text, error, onText, inp
         data-again
         data-step-by={direction}
         onMouseDown={keepFocus}
-        onClick={() => onText(groupDigits(plainMoney(next, currency)))}
+        onClick={() => onText(fieldMoney(next, currency))}
       >
         {direction > 0 ? '+' : '−'}
       </button>

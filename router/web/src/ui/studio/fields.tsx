@@ -75,7 +75,7 @@ export function AmountField({
           <AmountInput
             {...control}
             currency={currency}
-            value={value.includes(',') ? value : groupDigits(value)}
+            value={value.includes(',') ? value : groupDigits(value, currency)}
             onValue={onInput}
           />
         </div>
