@@ -62,7 +62,7 @@ const LOTS = modules({
 const SHOPPER = modules({
   core: 'livehls',
   net: 'discovery|prebids',
-  state: 'bidding|prebids',
+  state: 'bidding|intent|prebids',
   ui: 'follow|subscription|home/saveshow|orders/aftersale/reputation',
 });
 /** and for the pages that have a header. */

@@ -38,6 +38,7 @@ export interface Bid {
   readonly nextAt: number;
   /** A stamp of the auction's clock from when it was first sent; said the same each time. */
   readonly sent?: number;
+  readonly refusedAt?: number;
   readonly verdict?: Verdict;
   readonly problem?: Problem;
 }
@@ -70,7 +71,7 @@ export function answer(bids: Bids, id: string, reply: { verdict?: Verdict; probl
       const code = reply.problem?.code ?? verdict?.code ?? 'unknown';
       // An edge that is full knows best when there is room; who came in vain goes first then.
       if (UNDECIDED.has(code)) return { ...bid, nextAt: now + (reply.problem?.retry_after_ms ?? wait(bid.tries)) };
-      return { ...bid, status: 'refused' as const, ...(verdict && { verdict }), ...(reply.problem && { problem: reply.problem }) };
+      return { ...bid, status: 'refused' as const, refusedAt: now, ...(verdict && { verdict }), ...(reply.problem && { problem: reply.problem }) };
     }),
   };
 }

@@ -52,7 +52,17 @@ export const countMatches = ({ shows, lots, auctions }: ShowResults): number =>
 
 export const hasExactMatch = (found: ShowResults): boolean => !found.approximate && countMatches(found) > 0;
 
-/** Applies the state and price filters. A show has no price, and a queued lot counts as upcoming. */
+/** The currency that most of the results are in. */
+export function commonCurrency(results: readonly { currency: string }[]): string | undefined {
+  const counts = new Map<string, number>();
+  for (const { currency } of results) counts.set(currency, (counts.get(currency) ?? 0) + 1);
+  return [...counts].toSorted((a, b) => b[1] - a[1])[0]?.[0];
+}
+
+/**
+ * Applies the state and price filters, which an edge of the previous release ignores. A show has no price, and a queued
+ * lot counts as upcoming.
+ */
 export function applyFilters(found: ShowResults, filters: SearchQuery): ShowResults {
   const { state, currency, min = 0, max = Infinity } = filters;
   const isInState = (isLive: boolean): boolean => !state || (state === 'live') === isLive;

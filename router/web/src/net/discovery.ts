@@ -1,5 +1,5 @@
 /** API calls for the search of shows, saved shows and sellers' images. */
-import type { components } from '../core/openapi';
+import type { components, paths } from '../core/openapi';
 import type { ShowResults } from '../core/search';
 import { ask, call } from './api';
 
@@ -10,7 +10,7 @@ const UPLOAD_TIMEOUT_MS = 60_000;
 
 /** Sent without a token, so that a CDN can share the response. */
 export const searchShows = (
-  query: { q?: string; category?: string; from_ms?: number },
+  query: NonNullable<paths['/api/v1/search/shows']['get']['parameters']['query']>,
   signal?: AbortSignal,
 ): Promise<ShowResults> => ask('get', '/api/v1/search/shows', { query, signal, once: true });
 

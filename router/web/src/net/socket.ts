@@ -15,7 +15,7 @@ import { batch, signal } from '@preact/signals';
 import { withTimeout } from '../core/abort';
 import { advised, BUSY_PATIENCE_MS, busyDelayMs, comeBack, type Return } from '../core/backoff';
 import { OffsetEstimator } from '../core/clock';
-import { type Heartbeat, isUnanswered, nextBeat } from '../core/heartbeat';
+import { type Heartbeat, isOverdue, isUnanswered, nextBeat } from '../core/heartbeat';
 import { hasAmounts } from '../core/release';
 import type { Problem, ServerMessage } from '../core/types';
 import { retryAfterMs, sleep } from './busy';
@@ -33,6 +33,8 @@ export interface Subscriber {
   message(message: ServerMessage): void;
   /** Whether a dead connection must be detected within seconds. */
   isUrgent?(): boolean;
+  /** Whether its user has bid on a running lot or sells it, and so must learn of a dead connection within 2 s. */
+  hasStake?(): boolean;
   /** Whether its user sells or bids, and so must not wait behind spectators. */
   hasPriority?(): boolean;
   /** How many viewers may be reconnecting at once. */
@@ -43,6 +45,8 @@ export interface Subscriber {
 
 /** How often the heartbeat is checked. */
 const BEAT_MS = 120;
+/** A longer gap between two checks means that the page itself has stalled. */
+const STALL_MS = 4 * BEAT_MS;
 /** A probe makes the connection urgent for this long. */
 const PROBE_MS = 5_000;
 const OPEN_MS = 4_000;
@@ -83,6 +87,8 @@ export function connect(wanted: Hat, subscriber: Subscriber): Connection {
 
 export class Connection {
   readonly link = signal<Link>('connecting');
+  /** Nothing has arrived since a pong became overdue, the browser went offline or the socket closed. */
+  readonly isSilent = signal(false);
   readonly node = signal<{ node: number; region: string } | undefined>(undefined);
   readonly rtt = signal<number | undefined>(undefined);
   /** Counts the nodes that asked us to go elsewhere since they are about to end. */
@@ -98,6 +104,8 @@ export class Connection {
   #socket: WebSocket | undefined;
   #subscribers = new Set<Subscriber>();
   #holds = new Map<string, number>();
+  /** The auctions that a `join` or a `leave` on this socket has named. */
+  #addressed = new Set<unknown>();
   #hat: Hat;
   #tries = 0;
   /** The edge that last asked us to wait, and until when. */
@@ -105,6 +113,7 @@ export class Connection {
   #busySince: number | undefined;
   #heartbeat: Heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
   #seemsDead = false;
+  #checkedAt = 0;
   #urgentUntil = 0;
   #pingTimer = 0;
   #retryTimer = 0;
@@ -122,6 +131,7 @@ export class Connection {
       else if (!token) this.#socket?.close(1000);
     });
     window.addEventListener('online', this.#wake);
+    window.addEventListener('offline', this.#wentOffline);
     document.addEventListener('visibilitychange', this.#wake);
     this.#open();
   }
@@ -174,6 +184,11 @@ export class Connection {
     return this.#holds.has(key);
   }
 
+  /** Whether this socket has sent a `join` or a `leave` for the auction. */
+  hasAddressed(auction: string): boolean {
+    return this.#addressed.has(auction);
+  }
+
   /** Returns whether the caller was the last holder, and so has to end the join or watch. */
   drop(key: string): boolean {
     const holders = (this.#holds.get(key) ?? 1) - 1;
@@ -203,6 +218,7 @@ export class Connection {
 
   send(frame: Record<string, unknown>): boolean {
     if (!this.isOpen) return false;
+    if (frame.t === 'join' || frame.t === 'leave') this.#addressed.add(frame.a);
     this.#socket?.send(JSON.stringify(frame));
     return true;
   }
@@ -218,6 +234,7 @@ export class Connection {
     noteHello(undefined);
     this.#unwatch();
     window.removeEventListener('online', this.#wake);
+    window.removeEventListener('offline', this.#wentOffline);
     document.removeEventListener('visibilitychange', this.#wake);
     window.clearInterval(this.#pingTimer);
     window.clearTimeout(this.#retryTimer);
@@ -241,6 +258,7 @@ export class Connection {
       wasOpen = true;
       this.#busySince = undefined;
       this.#hasHello = false;
+      this.#addressed.clear();
       this.#heartbeat = { pings: 0, pingedAt: 0, heardAt: 0 };
       const token = session(this.#hat).value?.token;
       if (token) this.#hello(token);
@@ -266,6 +284,7 @@ export class Connection {
   #receive(data: unknown): void {
     const heardAt = performance.now();
     this.#heartbeat = { ...this.#heartbeat, heardAt };
+    this.isSilent.value = false;
     if (typeof data !== 'string') return;
     let message: ServerMessage;
     try {
@@ -303,8 +322,12 @@ export class Connection {
   }
 
   #beat(): void {
-    const next = nextBeat(this.#heartbeat, performance.now(), this.isUrgent);
+    const now = performance.now();
+    const hasStake = !document.hidden && [...this.#subscribers].some((one) => one.hasStake?.());
+    const next = nextBeat(this.#heartbeat, now, this.isUrgent, hasStake);
     // After the page itself stalled, the pong may still be queued behind this timer. The next check decides.
+    if (now - this.#checkedAt < STALL_MS && isOverdue(this.#heartbeat, now, this.rtt.peek())) this.isSilent.value = true;
+    this.#checkedAt = now;
     const isDead = next === 'dead' && this.#seemsDead;
     this.#seemsDead = next === 'dead';
     // close() would wait for a peer that isn't there; go on without it.
@@ -361,6 +384,7 @@ export class Connection {
     this.#socket = undefined;
     window.clearInterval(this.#pingTimer);
     if (this.#ended) return undefined;
+    this.isSilent.value = true;
     const crowd = this.#query ? 0 : Math.max(0, ...[...this.#subscribers].map((one) => one.crowd?.() ?? 0));
     this.#each((one) => one.closed());
     this.#tries += 1;
@@ -383,6 +407,12 @@ export class Connection {
     if (next.elsewhere) elsewhere();
     this.#retry(next.afterMs, 'retrying');
   }
+
+  /** The edge may still be reachable, as on a local network. Its pong then ends the silence. */
+  #wentOffline = (): void => {
+    this.isSilent.value = true;
+    this.probe();
+  };
 
   /** The network or the tab came back: look at once instead of waiting out a pause. */
   #wake = (): void => {

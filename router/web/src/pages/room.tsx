@@ -18,7 +18,7 @@ import { LotDock } from '../ui/room/dock';
 import { useResultAnnouncements } from '../ui/room/feedback';
 import { RoomLayout, RoomLoading } from '../ui/room/layout';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
-import { Celebration, Outcome } from '../ui/room/result';
+import { Celebration, LastBid, Outcome } from '../ui/room/result';
 import { RoomSheet } from '../ui/room/sheet';
 import { Video } from '../ui/room/video';
 import Missing from './missing';
@@ -81,6 +81,7 @@ function Result({ room, auction }: { room: Room; auction: Auction }): VNode {
   return (
     <>
       <Outcome lot={asLot(auction)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
+      <LastBid room={room} />
       {auction.cancel_reason && <p class="muted small" data-testid="why">{t('room.cancelledWhy', { why: auction.cancel_reason })}</p>}
       {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} isParty={isParty} winner={auction.leader} onChange={setOrder} />}
       {!isParty && !order && <a class="button" href="/">{t('room.browse')}</a>}

@@ -1,7 +1,8 @@
 /** Search results and their filters. The whole search is in the URL, so it can be shared. */
+import { signal } from '@preact/signals';
 import type { VNode } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import { countMatches, type ParsedSearch, parseSearch, type SearchQuery } from '../core/search';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import { commonCurrency, countMatches, type ParsedSearch, parseSearch, type SearchQuery } from '../core/search';
 import { lang, t } from '../i18n';
 import { useCurrencies } from '../state/catalog';
 import { useTitle } from '../state/chrome';
@@ -20,6 +21,8 @@ const PERIOD_DAYS = [7, 30, 365] as const;
 const NO_FILTERS = { min: '', max: '', currency: '', days: '' };
 
 const defaultCurrency = (): string => site.value.currencies[0] ?? (lang.value === 'ko' ? 'KRW' : 'USD');
+/** The usual currency of the latest results that had any prices. The price filter starts with it. */
+const foundCurrency = signal<string | undefined>(undefined);
 const parse = (params: URLSearchParams): ParsedSearch => parseSearch(params, defaultCurrency(), Date.now());
 
 function changed(changes: Record<string, string>): URLSearchParams {
@@ -97,12 +100,14 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
       }),
     );
   };
-  const currencies = useCurrencies();
-  const [currency, setCurrency] = useState(params.get('currency') ?? defaultCurrency());
+  const [chosen, setCurrency] = useState(params.get('currency'));
+  const hasPrice = params.has('min') || params.has('max');
+  const currency = chosen ?? (hasPrice ? undefined : foundCurrency.value) ?? defaultCurrency();
+  const currencies = [...new Set([...useCurrencies(), foundCurrency.value ?? currency, currency])];
   const [days, setDays] = useState(params.get('days') ?? '');
   return (
     <Dialog title={t('search.filters')} onClose={onClose}>
-      <form class="stack" onSubmit={submit} noValidate>
+      <form data-transient class="stack" onSubmit={submit} noValidate>
         <div class="field-pair">
           {(['min', 'max'] as const).map((name) => (
             <label key={name} class="field">
@@ -154,9 +159,17 @@ function FilterDialog({ params, onClose }: { params: URLSearchParams; onClose: (
 function Results({ search, request }: { search: string; request: SearchQuery }): VNode {
   const { auctions: list, shows, isFuzzy, isPartial } = useSearch(search, request);
   const shownAt = useMemo(() => performance.now(), [shows]);
+  useEffect(() => {
+    const priced = [
+      ...(shows?.lots ?? []),
+      ...(shows?.auctions ?? []),
+      ...(list.items ?? []).map(({ auction }) => auction),
+    ];
+    foundCurrency.value = commonCurrency(priced) ?? foundCurrency.peek();
+  }, [shows, list.items]);
   if (!shows || (!list.items && list.isLoading)) return <SkeletonCards />;
   const [auctions, others] = [list.items ?? [], countMatches(shows)];
-  const isEmpty = list.items?.length === 0 && list.next === undefined && others === 0;
+  const isEmpty = list.items?.length === 0 && list.next === undefined && others + shows.lot_count === 0;
   const described = shows.auctions.filter(({ id }) => !auctions.some(({ auction }) => auction.id === id));
   return (
     <div class="results" data-testid="found" data-count={list.items?.length}>

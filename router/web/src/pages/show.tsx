@@ -1,5 +1,5 @@
 /** The room of a show: the lobby, lot after lot with the results between them, and the replay once it has ended. */
-import type { VNode } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../core/routes';
 import { lastClosed, listedLots, type Lot, type NextShow, type Show, shownNumber, upcoming, wonBy } from '../core/show';
@@ -22,7 +22,7 @@ import { CardPrompt, Readiness } from '../ui/room/readiness';
 import { openLots, RoomLayout, RoomLoading } from '../ui/room/layout';
 import { LotList, UpNext } from '../ui/room/lots';
 import { Player, ReplayButtons, useRecordings, type Watched } from '../ui/room/replay';
-import { Celebration, Outcome } from '../ui/room/result';
+import { Celebration, LastBid, Outcome } from '../ui/room/result';
 import { RoomSheet } from '../ui/room/sheet';
 import { Video } from '../ui/room/video';
 import Missing from './missing';
@@ -76,6 +76,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   );
   const dock = isEnded ? (
     <Ended show={show} wins={keptWins} next={room.next.value}>
+      {lot && <LastBid room={lot} />}
       <ReplayButtons found={found} watched={watched} onWatch={watch} />
     </Ended>
   ) : lot && current && auction?.id === current.auction ? (
@@ -89,7 +90,9 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
       position={t('show.lot', { n: shownNumber(current) })}
     />
   ) : (
-    <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me} />
+    <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me}>
+      {lot && <LastBid room={lot} />}
+    </BetweenLots>
   );
   const state = {
     'data-show': show.phase,
@@ -179,12 +182,21 @@ function Lobby({ show }: { show: Show }): VNode {
   );
 }
 
-function BetweenLots({ show, next, me }: { show: Show; next: Lot | undefined; me: string | undefined }): VNode {
+interface BetweenLotsProps {
+  show: Show;
+  next: Lot | undefined;
+  me: string | undefined;
+  /** Shown under the last lot's outcome. */
+  children: ComponentChildren;
+}
+
+function BetweenLots({ show, next, me, children }: BetweenLotsProps): VNode {
   const last = lastClosed(show);
   const guests = (show.bidder_level ?? 'anyone') === 'anyone';
   return (
     <div class="dock-stack">
       {last && <Outcome key={last.auction} lot={last} me={me} isForfeited={progressOf(last) === 'canceled'} />}
+      {children}
       {last && me !== undefined && last.winner === me && (
         <>
           <WinStatus lot={last} isShowRunning />
@@ -228,7 +240,7 @@ interface EndedProps {
   show: Show;
   wins: Lot[];
   next: NextShow | null | undefined;
-  children: VNode;
+  children: ComponentChildren;
 }
 
 function Ended({ show, wins, next, children }: EndedProps): VNode {

@@ -64,6 +64,7 @@ export abstract class Channel {
       },
       message: (message) => this.#receive(message),
       isUrgent: () => outbox.pending(this.outbox.peek()).length > 0 || this.isUrgent(),
+      hasStake: () => this.hasStake(),
       hasPriority: () => hat === 'seller' || this.hasPriority(),
       crowd: () => this.feed.peek().viewers,
     };
@@ -86,6 +87,10 @@ export abstract class Channel {
   protected closed(): void {}
 
   protected isUrgent(): boolean {
+    return false;
+  }
+
+  protected hasStake(): boolean {
     return false;
   }
 

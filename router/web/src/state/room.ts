@@ -20,6 +20,8 @@ import { watch } from '../net/watch';
 import { tabStore } from '../storage';
 import { Channel } from './channel';
 import { OwnBidsTracker } from './ownbids';
+import { toast } from './toast';
+import { answeredText, verdictText } from './verdicts';
 
 /** What a lot needs from its show, which owns the join, the video and the chat. */
 export interface LotHost {
@@ -45,6 +47,14 @@ const WHY_MS = 2_000;
 const WHY_TRIES = 5;
 /** With this little time left, a dead connection must be detected at once. */
 const LAST_SECONDS_MS = 15_000;
+/** How long a refusal must have been on the screen to count as read. */
+const READING_MS = 3_000;
+
+const bidsKey = (auction: string, bidder: string | undefined): string => `rushroom.bids.${auction}.${bidder}`;
+
+/** Whether this tab was reloaded while one of the bidder's bids had no verdict. */
+export const hasStoredBid = (auction: string, bidder: string): boolean =>
+  bids.restore(tabStore.get(bidsKey(auction, bidder)), 0).list.length > 0;
 
 export class Room extends Channel {
   readonly bids = signal<bids.Bids>(bids.noBids);
@@ -59,6 +69,8 @@ export class Room extends Channel {
   readonly show = computed(() => this.feed.value.show);
   readonly seller = computed(() => this.auction.value?.seller);
   readonly isOver = computed(() => this.auction.value?.phase === 'closed');
+  /** The leader, the price and the deadline may have changed unseen. */
+  readonly isStale = computed(() => this.#isRunning.value && (this.connection.isSilent.value || this.#hasGap.value));
   readonly pending = computed(() => bids.pending(this.bids.value));
   readonly latest = computed(() => bids.latest(this.bids.value));
   /** Whether our newest accepted bid is missing from the feed so far. A verdict can be ahead of the next `state`. */
@@ -79,6 +91,9 @@ export class Room extends Channel {
   readonly countdown = new Countdown();
   #host: LotHost | undefined;
   #ownSeq = signal(0);
+  #isRunning = computed(() => this.auction.value?.phase === 'live' || this.auction.value?.phase === 'paused');
+  /** From the loss of the socket until the next one has joined. */
+  #hasGap = signal(false);
   #unwatchMedia: (() => void) | undefined;
   #timer: number;
   #bidder: string | undefined;
@@ -104,7 +119,23 @@ export class Room extends Channel {
     this.#timer = window.setInterval(() => this.#tick(), TICK_MS);
   }
 
-  override end(): void {
+  /** Leaves once every bid has its verdict, and shows the user a verdict that they had no time to read. */
+  override end(lot: Pick<Auction, 'title' | 'currency'> | undefined = this.auction.peek()): void {
+    const finish = (isUnread: boolean): void => {
+      const bid = this.latest.peek();
+      if (isUnread && bid && lot)
+        toast(`${lot.title}: ${answeredText(bid, this.#bidder) ?? verdictText(bid, lot.currency)}`);
+      this.#leave();
+    };
+    if (!this.pending.peek()) return finish(performance.now() - (this.latest.peek()?.refusedAt ?? -Infinity) < READING_MS);
+    const stop = this.pending.subscribe((bid) => {
+      if (bid) return;
+      stop();
+      finish(true);
+    });
+  }
+
+  #leave(): void {
     window.clearInterval(this.#timer);
     this.#unwatchUser();
     this.#tracker.peek()?.end();
@@ -117,6 +148,11 @@ export class Room extends Channel {
     return (
       this.auction.peek()?.phase === 'live' && (this.hat === 'seller' || (this.left() ?? Infinity) < LAST_SECONDS_MS)
     );
+  }
+
+  protected override hasStake(): boolean {
+    const isParty = this.hat === 'seller' || this.pending.peek() !== undefined || this.standing.peek().is !== 'none';
+    return isParty && this.#isRunning.peek();
   }
 
   protected override hasPriority(): boolean {
@@ -254,6 +290,7 @@ export class Room extends Channel {
   }
 
   protected override closed(): void {
+    this.#hasGap.value = true;
     this.countdown.disconnected();
     this.clockKnown.value = false;
   }
@@ -265,18 +302,14 @@ export class Room extends Channel {
 
   #keep(next: { bids: bids.Bids; send: bids.Send[] }): void {
     if (next.bids !== this.bids.value) {
+      tabStore.set(bidsKey(this.id, this.#bidder), bids.save(next.bids));
       this.bids.value = next.bids;
-      tabStore.set(this.#place(), bids.save(next.bids));
     }
     for (const bid of next.send) this.connection.send({ t: 'bid', a: this.id, ...bid });
   }
 
-  #place(): string {
-    return `rushroom.bids.${this.id}.${this.#bidder}`;
-  }
-
   #stored(): string | null {
-    return this.#bidder === undefined ? null : tabStore.get(this.#place());
+    return this.#bidder === undefined ? null : tabStore.get(bidsKey(this.id, this.#bidder));
   }
 
   #effects(effects: feed.Effect[]): void {
@@ -330,6 +363,7 @@ export class Room extends Channel {
     if (step.feed.chat !== before.chat)
       this.#host?.announce(step.feed.chat.filter((line) => !before.chat.includes(line)));
     if (step.feed !== before) {
+      if (message.t === 'snap' || message.t === 'resumed') this.#hasGap.value = step.feed.joining;
       const auction = step.feed.auction;
       if (auction) {
         this.missing.value = false;

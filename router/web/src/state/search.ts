@@ -28,8 +28,9 @@ let last: { search: string; auctions: PagedState<Seen>; shows: ShowResults; isFu
 /** Never rejects, so that auctions are still found. */
 async function loadShows(request: SearchQuery): Promise<ShowResults> {
   if (!wantsShows(request)) return NO_SHOWS;
+  const { limit: _, ...filters } = request;
   try {
-    const found = applyFilters(await searchShows(request.q ? { q: request.q } : {}), request);
+    const found = applyFilters(await searchShows(filters), request);
     void findNames(
       found.auctions.map(({ seller }) => seller),
       listNames,

@@ -36,10 +36,11 @@ export function CountdownView({ room }: { room: Room }): VNode | null {
   const [stage, setStage] = useState<'calm' | 'urgent' | 'closing'>('calm');
   const auction = room.auction.value;
   const isRunning = auction?.phase === 'live';
+  const isStale = room.isStale.value;
   const totalMs = Math.max(1, auction?.duration_ms ?? 1);
 
   useFrames(() => {
-    const left = room.left();
+    const left = room.isStale.peek() ? undefined : room.left();
     const span = digits.current;
     if (!span) return;
     const text = clockText(left);
@@ -57,17 +58,17 @@ export function CountdownView({ room }: { room: Room }): VNode | null {
     const mark = spokenMark(last.current, left);
     if (mark !== undefined && Number.isFinite(last.current)) announce(t('say.left', { n: mark }));
     last.current = left;
-  }, isRunning, [room, auction?.phase, auction?.left_ms, totalMs]);
+  }, isRunning, [room, auction?.phase, auction?.left_ms, totalMs, isStale]);
 
   const jump = useJump(room, totalMs);
   if (!auction || auction.phase === 'closed') return null;
-  const isHeld = room.held.value && isRunning;
+  const isHeld = room.held.value && isRunning && !isStale;
   const isCut = jump !== undefined && jump.ms < 0;
-  const label = isRunning ? t(stage === 'closing' ? 'room.closing' : 'room.timeLeft')
+  const label = isStale ? t('room.timeUnknown') : isRunning ? t(stage === 'closing' ? 'room.closing' : 'room.timeLeft')
     : auction.phase === 'paused' ? t('room.paused')
       : auction.start_at_ms == null ? t('room.notStarted') : t('room.startsAt', { when: when(auction.start_at_ms) });
   return (
-    <div class={`clock ${stage} ${isHeld ? 'held' : ''}`} data-jolt={isCut ? jump.key % 2 : undefined}>
+    <div class={`clock ${isStale ? 'unknown' : stage} ${isHeld ? 'held' : ''}`} data-jolt={isCut ? jump.key % 2 : undefined}>
       <div class="clock-face">
         <p class="clock-label" id="clock-label">{label}</p>
         <div role="timer" aria-live="off" aria-labelledby="clock-label" class="digits" translate={false} data-testid="countdown">

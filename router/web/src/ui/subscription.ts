@@ -4,7 +4,7 @@ import { type Key, reason, t } from '../i18n';
 import { problemOf } from '../net/api';
 import { offerPush } from '../net/push';
 import { hasAccount, users } from '../net/session';
-import { openSignIn } from '../state/chrome';
+import { useSignInFor } from '../state/intent';
 import { usePolling } from '../state/polling';
 import { toast } from './kit/toast';
 
@@ -39,12 +39,16 @@ export function useSubscription(options: SubscriptionOptions): { isOn: boolean; 
     choose(isOn === isStored ? undefined : isOn);
     toast(reason(problemOf(caught).code, problemOf(caught)));
   };
+  const turn = (wanted: boolean): void => {
+    choose(wanted);
+    const sent = requests.current.then(() => save(wanted));
+    requests.current = sent.then(() => wanted && savedText && toast(t(savedText)), undo);
+  };
+  const signIn = useSignInFor(`${signInText} ${id}`, () => turn(true));
   const toggle = (): void => {
-    if (!me) return openSignIn({ accountOnly: true, ...(signInText && { text: t(signInText) }) });
-    choose(!isOn);
+    if (!me) return signIn(signInText ? { text: t(signInText) } : {});
     if (!isOn) offerPush();
-    const sent = requests.current.then(() => save(!isOn));
-    requests.current = sent.then(() => !isOn && savedText && toast(t(savedText)), undo);
+    turn(!isOn);
   };
   return { isOn, toggle };
 }

@@ -91,7 +91,7 @@ export async function enterShow(cluster, viewer, where, show, name) {
 /** Brings the room's details on screen. Only a wide stand-alone room shows them from the start. */
 export async function details({ page }) {
   await page.waitForSelector(b.at('room'));
-  if (!(await page.$(b.at('technical')))) {
+  if (!(await page.$(`${b.at('technical')}, .room-side:not(:has(.tabs))`))) {
     if (!(await page.$(b.at('open-details')))) await page.click(b.at('room-menu'));
     await page.click(b.at('open-details'));
   }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { applyFilters, hasExactMatch, parseSearch, type ShowResults, wantsShows } from '../search';
+import { applyFilters, commonCurrency, hasExactMatch, parseSearch, type ShowResults, wantsShows } from '../search';
 
 const parse = (query: string) => parseSearch(new URLSearchParams(query), 'KRW', 10 * 86_400_000);
 
@@ -45,6 +45,10 @@ it.each([
   const ids = [...shows.map(({ id }) => id), ...lots.map(({ auction }) => auction), ...auctions.map(({ id }) => id)];
   expect(ids.join(' ')).toBe(expected);
   expect(lot_count).toBe(lots.length);
+});
+
+it('offers the price filter in the currency of most results', () => {
+  expect([commonCurrency([...FOUND.auctions, ...FOUND.lots]), commonCurrency([])]).toEqual(['KRW', undefined]);
 });
 
 it('looks for shows unless the search is for the past', () => {

@@ -1,7 +1,7 @@
 /** The bid controls: the next bid in one tap, a custom bid, which is a max bid by default, and buy now. */
 import type { RefObject, VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { groupDigits, parseMoney, plainMoney } from '../../core/money';
+import { fieldMoney, parseMoney } from '../../core/money';
 import { isFarAbove } from '../../core/standing';
 import { increment, rushCut } from '../../core/terms';
 import type { Auction } from '../../core/types';
@@ -9,6 +9,7 @@ import { locale, money, t } from '../../i18n';
 import { startBidding } from '../../state/bidding';
 import { judgeBid } from '../../state/frameage';
 import type { Room } from '../../state/room';
+import { toast } from '../../state/toast';
 import { Bolt, Check, Close, Forward } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
@@ -70,7 +71,7 @@ function useCustomBid(room: Room, auction: Auction): CustomBid {
   };
   const validate = () => {
     const problem = !parsed.ok
-      ? t(`amount.${parsed.why}`, { amount: groupDigits(plainMoney(auction.min_next_bid, currency)) })
+      ? t(`amount.${parsed.why}`, { amount: fieldMoney(auction.min_next_bid, currency) })
       : parsed.minor < (max === undefined ? auction.min_next_bid : max + 1)
         ? t(max === undefined ? 'amount.low' : 'amount.lowMax', {
             amount: money(max ?? auction.min_next_bid, currency),
@@ -82,16 +83,26 @@ function useCustomBid(room: Room, auction: Auction): CustomBid {
   return { text, isMax, offer, error, edit, setWantsMax, validate };
 }
 
-/** Keeps an offer for a moment, then passes it to the latest `retry`. Leaving the lot discards it. */
-function useHeldOffer(retry: (offer: Offer) => void): { isHeld: boolean; hold: (offer: Offer) => void } {
+/** Keeps an offer for a moment, then passes it to the latest `retry`. Leaving the lot discards it, and says so. */
+function useHeldOffer(
+  currency: string,
+  retry: (offer: Offer) => void,
+): { isHeld: boolean; hold: (offer: Offer) => void } {
   const [held, setHeld] = useState<Offer | undefined>(undefined);
-  const latest = useRef(retry);
-  latest.current = retry;
+  const latest = useRef({ retry, held });
+  latest.current = { retry, held };
+  useLayoutEffect(
+    () => () => {
+      const discarded = latest.current.held;
+      if (discarded) toast(t('room.notPlaced', { amount: money(discarded.amount, currency) }));
+    },
+    [],
+  );
   useLayoutEffect(() => {
     if (!held) return undefined;
     const timer = window.setTimeout(() => {
       setHeld(undefined);
-      latest.current({ ...held });
+      latest.current.retry({ ...held });
     }, HOLD_POLL_MS);
     return () => window.clearTimeout(timer);
   }, [held]);
@@ -118,11 +129,13 @@ export function BidForm({ room, auction }: LotProps): VNode {
   // Frozen video may never reach this lot, and a bidder who has confirmed its name must not lose time on every bid.
   const hasConfirmedLot = useRef(false);
   const { min_next_bid: least, buy_now: buyNow, currency } = auction;
-  const { isHeld, hold } = useHeldOffer((offer) => decide(offer));
+  const { isHeld, hold } = useHeldOffer(currency, (offer) => decide(offer));
   const isBusy = isHeld || room.pending.value !== undefined || room.isBehind.value;
   const isLeading = room.standing.value.is === 'leading';
   const isTyped = custom.text !== '';
   const isOpen = isCustomOpen || isTyped;
+  // A leader who may have been outbid unseen is neither shown as leading nor invited to raise their own price.
+  const leaderState = room.isStale.value ? 'busy' : 'leading';
   const isEngaged =
     isOpen ||
     hasFocus ||
@@ -184,7 +197,7 @@ export function BidForm({ room, auction }: LotProps): VNode {
         <BidButton
           room={room}
           auction={auction}
-          state={isBusy ? 'busy' : isLeading && !isTyped ? 'leading' : 'ready'}
+          state={isBusy ? 'busy' : isLeading && !isTyped ? leaderState : 'ready'}
           mode={unconfirmed ? 'confirming' : isTyped ? 'typed' : 'next'}
           offer={isTyped ? custom.offer : { amount: least, isMax: false }}
           onBid={isTyped ? submitCustom : submit}
@@ -337,7 +350,12 @@ function CutPreview({ room, auction, amount }: LotProps & { amount: number }): V
   }, []);
   const cutMs =
     auction.rush && amount >= auction.min_next_bid
-      ? rushCut(auction.rush, auction.bids > 0 ? auction.price : auction.start_price, amount, room.left() ?? 0)
+      ? rushCut(
+          auction.rush,
+          auction.bids > 0 ? auction.price : auction.start_price,
+          amount,
+          (!room.isStale.value && room.left()) || 0,
+        )
       : 0;
   return cutMs < CUT_SHOWN_MIN_MS ? null : (
     <span class="bid-now-cut money">
@@ -367,7 +385,7 @@ function CustomBidPanel({
     onSubmit();
   };
   return (
-    <form class="custom-bid" onSubmit={submit} noValidate>
+    <form data-transient class="custom-bid" onSubmit={submit} noValidate>
       <BidStepper
         id="amount"
         label={t('room.customLabel')}
@@ -385,7 +403,7 @@ function CustomBidPanel({
             type="button"
             class="chip money"
             onMouseDown={keepFocus}
-            onClick={() => edit(groupDigits(plainMoney(amount, currency)))}
+            onClick={() => edit(fieldMoney(amount, currency))}
           >
             {money(amount, currency)}
           </button>

@@ -8,10 +8,11 @@ import { hasAccount, renewStanding } from '../../net/session';
 import { openSignIn } from '../../state/chrome';
 import type { Room } from '../../state/room';
 import { openSheet } from '../../state/sheets';
+import { answeredText, refusalCode } from '../../state/verdicts';
 import { Admission } from '../admission';
 import { CountdownView } from '../countdown';
 import { Cover } from '../cover';
-import { Check, Up } from '../icons';
+import { Check, Up, Warning } from '../icons';
 import { lazy } from '../kit/lazy';
 import { Avatar } from '../kit/avatar';
 import { userName } from '../kit/names';
@@ -46,7 +47,7 @@ export function LotDock({ room, auction, cover, terms, position, studioPath }: D
     bids > 0 && tn('room.bids', bids),
   ];
   return (
-    <div class="dock-lot" data-running={auction.phase === 'live'}>
+    <div class="dock-lot" data-running={auction.phase === 'live'} data-stale={room.isStale.value}>
       <button type="button" class="dock-item" onClick={() => openSheet('panel', 'details')}>
         <span class="thumb">
           <Cover id={auction.id} known={cover ?? null} />
@@ -126,6 +127,16 @@ function Standing({ room, auction }: { room: Room; auction: Auction }): VNode {
   const { is, max } = room.standing.value;
   const { leader, currency } = auction;
   const name = personName(leader, undefined);
+  if (room.isStale.value) {
+    return (
+      <div class="dock-standing">
+        <p class="leader unknown" role="alert" data-testid="leader" data-standing="unknown">
+          <Warning />
+          <span class="truncate">{t('room.leader.unknown')}</span>
+        </p>
+      </div>
+    );
+  }
   return (
     <div class="dock-standing">
       <p key={is} class={`leader ${is === 'leading' ? 'you' : is}`} data-testid="leader" data-standing={is}>
@@ -164,7 +175,7 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
       bid && bid.status !== 'sending' ? window.setTimeout(() => expire(bid.id), VERDICT_VISIBLE_MS) : undefined;
     return () => window.clearTimeout(timer);
   }, [bid?.id, bid?.status]);
-  const code = bid?.status === 'refused' ? (bid.problem?.code ?? bid.verdict?.code ?? undefined) : undefined;
+  const code = bid && refusalCode(bid);
   const limit = code === 'new_bidder_limit' ? room.auction.value?.new_bidder_limit : undefined;
   // An order that was paid since the token was issued may have lifted the limit.
   useEffect(() => void (limit != null && hasAccount.peek() && renewStanding()), [bid?.id, limit]);
@@ -176,7 +187,7 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
     return null;
   const amount = money(bid.amount, currency);
   if (bid.status === 'sending') {
-    const isSlow = bid.tries > 1 || room.connection.link.value !== 'open';
+    const isSlow = bid.tries > 1 || room.connection.isSilent.value;
     return (
       <span class={isSlow ? 'sending' : 'sending quiet'}>
         {t(isSlow ? 'room.resending' : 'room.sending', { amount })}
@@ -193,8 +204,8 @@ function BidStatus({ room, currency }: { room: Room; currency: string }): VNode 
   if (code === 'expired' && room.feed.value.events.some(({ ty }) => ty === 'remove'))
     return <span class="refused">{t('room.removed')}</span>;
   if (bid.status === 'refused') return <span class="refused">{reason(code, bid.problem)}</span>;
-  if (bid.verdict?.leader && bid.verdict.leader !== room.me.value?.id)
-    return <span class="refused">{t('room.answered')}</span>;
+  const answered = answeredText(bid, room.me.value?.id);
+  if (answered) return <span class="refused">{answered}</span>;
   return room.standing.value.is === 'leading' ? (
     <span class="accepted quiet">{t(bid.max ? 'room.maxIn' : 'room.accepted', { amount })}</span>
   ) : null;

@@ -139,7 +139,7 @@ function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
         {hasFailed && !own && <p class="hint">{t('prebid.loadFailed')}</p>}
       </div>
       <Readiness guests={auction.guests} level={auction.bidder_level}>
-        <form onSubmit={submit} noValidate>
+        <form data-transient onSubmit={submit} noValidate>
           <BidStepper
             id="pre-bid"
             label={t('prebid.amount')}

@@ -10,6 +10,7 @@ import { getOrderPage } from '../../net/orders';
 import { hasAccount, renewStanding, session } from '../../net/session';
 import { openSignIn, walletRequest } from '../../state/chrome';
 import { usePolling } from '../../state/polling';
+import { useSignInFor } from '../../state/intent';
 import { usePaymentSetup } from '../../state/payments';
 import { CreditCard } from '../icons';
 
@@ -53,15 +54,15 @@ export function Readiness({ guests, level, children }: ReadinessProps): VNode {
   );
 }
 
-const askForCard = (): void => {
-  if (hasAccount.value) walletRequest.value = 'card';
-  else openSignIn({ accountOnly: true, text: t('ready.cardNeedsAccount') });
-};
+const openCardSheet = (): void => void (walletRequest.value = 'card');
 
 /** Offers to save a card where bidding does not require one, so that a win needs no checkout. */
 export function CardPrompt(): VNode | null {
   const own = session('bidder').value;
-  if (!usePaymentSetup()?.saves_cards || !own || claimsOf(own.token)?.bidding?.includes('card')) return null;
+  const hasCard = own && claimsOf(own.token)?.bidding?.includes('card');
+  const signIn = useSignInFor('card', () => hasCard || openCardSheet());
+  const askForCard = () => (hasAccount.value ? openCardSheet() : signIn({ text: t('ready.cardNeedsAccount') }));
+  if (!usePaymentSetup()?.saves_cards || !own || hasCard) return null;
   return (
     <button type="button" class="button small room-wins card-prompt" data-testid="card-prompt" onClick={askForCard}>
       <CreditCard />

@@ -3,6 +3,8 @@ import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { Lot } from '../../core/show';
 import { money, t } from '../../i18n';
+import type { Room } from '../../state/room';
+import { verdictText } from '../../state/verdicts';
 import { Gavel, Trophy } from '../icons';
 import { personName } from '../log';
 import { progressOf, WinLink, WinStatus } from '../payments/win';
@@ -47,6 +49,21 @@ export function Outcome({
         </p>
       )}
     </div>
+  );
+}
+
+/** What became of the user's last bid on a lot that has closed, unless that bid won it. */
+export function LastBid({ room }: { room: Room }): VNode | null {
+  const [bid, auction] = [room.latest.value, room.auction.value];
+  if (!bid || !auction) return null;
+  const isAccepted = bid.status === 'accepted';
+  if (isAccepted && auction.leader === room.me.value?.id && (auction.outcome ?? 'sold') === 'sold') return null;
+  return (
+    <p class="last-bid" role="status" data-testid="last-bid" data-status={bid.status}>
+      {isAccepted && auction.outcome
+        ? t('room.notWon', { amount: money(bid.amount, auction.currency) })
+        : verdictText(bid, auction.currency)}
+    </p>
   );
 }
 
