@@ -1,4 +1,6 @@
 //! The task that brings each shard up to the cluster map, by logging its rules, its outbox marker and a rollback.
+//!
+//! The marker also records the cluster version, so that a backup of the shard shows which formats it may contain.
 
 use super::Group;
 use crate::{
@@ -7,7 +9,10 @@ use crate::{
 };
 use auction::Action;
 use futures_util::future::join_all;
-use marketplace::outbox;
+use marketplace::{
+    outbox,
+    record::{Change, RecordCommit, RecordTable},
+};
 use placement::{ClusterMap, ShardId, SiteRollback};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -121,10 +126,37 @@ fn missing_entries(group: &Group, version: u32) -> Vec<Payload> {
     if state.shard.rules() < rules_of(version) {
         missing.push(Payload::Rules(rules_of(version)));
     }
-    if !outbox::is_enabled(&state.records) {
-        missing.extend(outbox::marker_commit(group.shard.0).map(Payload::Records));
-    }
+    missing.extend(marker_commit(&state.records, group.shard, version).map(Payload::Records));
     missing
+}
+
+/// The last cluster version whose marker is `{}`.
+const UNMARKED_VERSION: u32 = 8;
+/// The marker of a later version, up to the number.
+const VERSION_PREFIX: &str = r#"{"cluster_version":"#;
+
+/// The cluster version that a shard's marker records.
+pub(crate) fn marked_version(records: &RecordTable) -> Option<u32> {
+    let marker = records.of_kind(outbox::MARKER_KIND).next()?;
+    let number = str::from_utf8(&marker.value).ok()?.strip_prefix(VERSION_PREFIX)?;
+    number.strip_suffix('}')?.parse().ok()
+}
+
+/// The commit that creates the shard's marker, or raises it to `version`.
+fn marker_commit(records: &RecordTable, shard: ShardId, version: u32) -> Option<RecordCommit> {
+    let existing = records.of_kind(outbox::MARKER_KIND).next();
+    let mut commit = outbox::marker_commit(shard.0)?;
+    if version <= marked_version(records).unwrap_or(UNMARKED_VERSION) {
+        return existing.is_none().then_some(commit);
+    }
+    let marker = commit.writes.first_mut()?;
+    marker.change = Change::Put(format!("{VERSION_PREFIX}{version}}}").as_bytes().into());
+    if let Some(existing) = existing {
+        marker.if_version = Some(existing.version);
+        // The shard's migration was scheduled with its first marker.
+        commit.writes.truncate(1);
+    }
+    Some(commit)
 }
 
 #[cfg(test)]

@@ -1,11 +1,15 @@
 //! Restore and unsafe recovery of a shard on real hosts. The shard is fenced first, an interrupted recovery resumes,
 //! and subscribers do not confuse the old history with the new.
 
-use crate::common::{TIMEOUT, TestCluster, bid, change_request, open_auction};
+use crate::common::{RunningNode, TIMEOUT, TestCluster, bid, change_request, open_auction};
 use auction::{FeedItem, FeedPosition};
 use futures_util::StreamExt;
+use marketplace::outbox::MARKER_KIND;
 use placement::{MapChange, ShardId};
-use raft_store::{Host, ReadConsistency, RecoveryError, RestoreSource};
+use raft_store::{
+    BackupFile, Host, RaftOptions, ReadConsistency, RecoveryError, RestoreSource,
+    state::cluster_version::{MIN_CLUSTER_VERSION, RELEASE_CLUSTER_VERSION},
+};
 
 fn host(cluster: &TestCluster, node: u64) -> Host {
     cluster.running[&node].host.clone()
@@ -135,13 +139,63 @@ async fn recovery_with_a_quorum_or_a_bad_backup_is_refused_without_fencing() {
         host(&cluster, leader).backup(shard).await.unwrap()
     };
     let cut = backup.chunks(backup.size() as usize - 3).next().await.unwrap().unwrap();
-    let cut = raft_store::BackupFile::from_bytes(&cut).unwrap();
+    let cut = BackupFile::from_bytes(&cut).unwrap();
     let refused = one
         .recover_shard(shard, RestoreSource::Backup(cut), "test", Some("x"))
         .await;
     assert!(matches!(refused, Err(RecoveryError::InvalidBackup(_))), "{refused:?}");
     assert!(!cluster.map().is_fenced(shard));
     assert_eq!(bid(&cluster, shard, &lamp, 1).await.outcome, Ok(()), "it never stopped");
+}
+
+async fn cluster_of_the_previous_release() -> TestCluster {
+    let mut cluster = TestCluster::new(1, RaftOptions::default());
+    cluster.initial_version = MIN_CLUSTER_VERSION;
+    cluster.start_all().await;
+    cluster
+}
+
+async fn back_up(cluster: &TestCluster, shard: ShardId) -> BackupFile {
+    let leader = host(cluster, cluster.leader_of(shard).unwrap());
+    leader.backup(shard).await.unwrap().1
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_from_after_an_upgrade_is_restored_only_into_an_upgraded_cluster() {
+    let source = cluster_of_the_previous_release().await;
+    let (shard, _) = open_auction(&source, "lamp", 600_000).await;
+    let before = back_up(&source, shard).await;
+    source.change_map(MapChange::Upgrade(RELEASE_CLUSTER_VERSION)).await;
+    let is_marked = |node: &RunningNode| {
+        let markers = node.host.led_records(MARKER_KIND);
+        markers.iter().any(|marker| &*marker.value != b"{}")
+    };
+    source
+        .wait_until("the shard is upgraded", |cluster| {
+            cluster.running.values().any(is_marked)
+        })
+        .await;
+    let after = back_up(&source, shard).await;
+    drop(source);
+
+    let target = cluster_of_the_previous_release().await;
+    let one = host(&target, 1);
+    let restore = async |backup: &BackupFile| {
+        let source = RestoreSource::Backup(backup.clone());
+        one.recover_shard(shard, source, "test", Some("a drill")).await
+    };
+    let (current, required) = (MIN_CLUSTER_VERSION, RELEASE_CLUSTER_VERSION);
+    assert_eq!(
+        restore(&after).await,
+        Err(RecoveryError::NewerBackup { current, required })
+    );
+    assert!(!target.map().is_fenced(shard));
+    assert_eq!(restore(&before).await.unwrap().auctions, 1);
+
+    target.change_map(MapChange::Upgrade(required)).await;
+    let is_upgraded = |_: &TestCluster| one.map().borrow().cluster_version() == required;
+    target.wait_until("node 1 has the new version", is_upgraded).await;
+    assert_eq!(restore(&after).await.unwrap().auctions, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

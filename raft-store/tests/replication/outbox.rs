@@ -55,7 +55,9 @@ async fn only_the_leader_sees_jobs_and_bids_do_not_wake_it() {
         select: Selection::Name(String::new()),
     });
     let found = leader.execute_record_request(SHARD, marker.clone()).await.unwrap();
-    assert_eq!(&*found.records[0].value, b"{}");
+    let version = cluster.map().cluster_version();
+    let expected = format!(r#"{{"cluster_version":{version}}}"#);
+    assert_eq!(&*found.records[0].value, expected.as_bytes());
     let refused = follower.execute_record_request(SHARD, marker).await;
     assert!(matches!(refused, Err(ReadError::NotLeader { .. })), "{refused:?}");
 

@@ -48,6 +48,16 @@ pub enum RecoveryError {
         /// The shard that it belongs to.
         belongs: ShardId,
     },
+    /// The backup may hold formats that this cluster's nodes need not understand.
+    #[error(
+        "[version_too_low] the backup is of cluster version {required}, and this cluster is at {current}: run `rushroom admin cluster upgrade --to {required}` first, or restore into a new cluster"
+    )]
+    NewerBackup {
+        /// This cluster's version.
+        current: u32,
+        /// The backup's.
+        required: u32,
+    },
     /// Some of the survivor's cold auctions or blocks are unreadable.
     #[error(
         "[unreadable] {0} cannot be read on this node and would be lost: recovery proceeds only if that loss is accepted explicitly"
@@ -96,6 +106,7 @@ impl RecoveryError {
             RecoveryError::MapChange { .. } | RecoveryError::Unavailable(_) => "unavailable",
             RecoveryError::InvalidBackup(_) => "image_unsound",
             RecoveryError::OtherShard { .. } => "other_shard",
+            RecoveryError::NewerBackup { .. } => "version_too_low",
             RecoveryError::Unreadable(_) => "unreadable",
             RecoveryError::NoData(_) => "nothing_here",
             RecoveryError::NotEmpty(_) => "gives_up",

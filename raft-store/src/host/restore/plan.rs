@@ -2,7 +2,7 @@
 
 use super::{POLL_INTERVAL, RecoveryError, RecoveryPlan, RestoreSource, STEP_TIMEOUT, error::io};
 use crate::{
-    group::LocalReplica,
+    group::{LocalReplica, shard_upgrade::marked_version},
     host::{ChangeError, Host},
     rebalance::rpc::{NodeReport, observe},
     recovery::{
@@ -207,7 +207,7 @@ pub(super) fn meta_is_not_restored() -> RecoveryError {
     RecoveryError::NoData(why.into())
 }
 
-/// Verifies a backup, and that it belongs to `shard`.
+/// Verifies a backup, that it belongs to `shard`, and that every node can read its formats.
 async fn open_backup(
     host: &Host,
     shard: ShardId,
@@ -219,6 +219,10 @@ async fn open_backup(
         let (verified, replay) = ShardReplay::open(&backup, &scratch)?;
         if shard == ShardId::META {
             return Ok(Err(meta_is_not_restored()));
+        }
+        let current = map.cluster_version();
+        if let Some(required) = marked_version(&replay.state.records).filter(|required| *required > current) {
+            return Ok(Err(RecoveryError::NewerBackup { current, required }));
         }
         Ok(match replay.find_id(|id| map.shard_of(id.as_str()) != shard)? {
             None => Ok((verified, replay)),
