@@ -4,12 +4,13 @@ use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::card_links,
     context::{Context, Operation, Transaction},
+    inbox::results,
     jobs::{Job, JobAttempt, JobOutcome, JobVersion, RunJob, can_share_commit},
     ports::Consistency,
     registry::Registry,
     webhooks::{self, WebhookEvent},
 };
-use commerce_orders::{handover::hand_over_view, terms};
+use commerce_orders::{close::closed_ms, handover::hand_over_view, terms};
 use commerce_shows as shows;
 use commerce_types::{
     error::Result,
@@ -84,6 +85,16 @@ async fn announce_close(cx: &Context, view: &AuctionView) -> Result<()> {
     .await
 }
 
+/// Notifies the bidders who did not win. The winner's notice comes with the order.
+async fn notify_losers(cx: &Context, view: &AuctionView) -> Result<()> {
+    shows::pre_bids::after_close(cx, view).await?;
+    let Some(kind) = results::kind_of(cx, view) else {
+        return Ok(());
+    };
+    let closed_ms = Some(closed_ms(cx, view).await?).filter(|at_ms| *at_ms > 0);
+    results::announce(cx, view, kind, closed_ms.unwrap_or_else(|| cx.now_ms())).await
+}
+
 /// Does the work of an opening that has no webhook. The terms come last, so that their commit can delete the job.
 async fn open_on_seller_shard(cx: &Context, view: &AuctionView) -> Result<()> {
     let job = JobVersion::read(cx, &view.id, &job_name(AUCTION_QUEUE, AUCTION_OPENED, "")).await?;
@@ -146,8 +157,12 @@ impl RunJob for AuctionClosed {
         let Some(view) = read_auction(cx, attempt.partition).await? else {
             return Ok(JobOutcome::Done);
         };
-        let (observed, handed_over) = tokio::join!(shows::observe_lot(cx, &view), hand_over_view(cx, &view));
-        observed.and(handed_over)?;
+        let (observed, handed_over, notified) = tokio::join!(
+            shows::observe_lot(cx, &view),
+            hand_over_view(cx, &view),
+            notify_losers(cx, &view)
+        );
+        observed.and(handed_over).and(notified)?;
         // A receiver that reads the order on this event finds it without a handover of its own.
         if !view.is_private() {
             announce_close(cx, &view).await?;

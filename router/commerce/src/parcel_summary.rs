@@ -2,7 +2,8 @@
 
 use commerce_core::{
     context::Context,
-    inbox::{Activity, ActivityKind},
+    guest_name,
+    inbox::{self, Activity, ActivityKind},
 };
 use commerce_orders::{
     activities,
@@ -13,7 +14,7 @@ use commerce_orders::{
 use commerce_types::{
     bill::{ParcelSummary, SummaryLot},
     error::Result,
-    ids::is_registered,
+    ids::{is_guest, is_registered},
 };
 use marketplace::account::AccountOp;
 
@@ -27,6 +28,8 @@ async fn summarize(cx: &Context, order: &Order, at: LineIndex, kind: ActivityKin
         && let Ok(account) = cx.ports.cluster.account(&order.seller, AccountOp::Read).await?
     {
         seller_name.clone_from(&account.name);
+    } else if is_guest(&order.seller) {
+        seller_name = guest_name::read(&cx.records, &order.seller).await?.unwrap_or_default();
     }
     let mut identities = Vec::new();
     for terms in order.identities_of(&lines) {
@@ -55,8 +58,11 @@ async fn summarize(cx: &Context, order: &Order, at: LineIndex, kind: ActivityKin
     })
 }
 
-/// Brings a notice up to date for its e-mail. `None` if its task has been done, or a restore has lost its lot.
+/// Brings a notice up to date for its e-mail. `None` if its task is done, it is too late, or a restore lost its lot.
 pub(crate) async fn refresh(cx: &Context, mut activity: Activity) -> Result<Option<Activity>> {
+    if inbox::is_too_late(cx, &activity).await? {
+        return Ok(None);
+    }
     let has_parcel = matches!(activity.kind, ActivityKind::Receipt | ActivityKind::Shipped);
     let Some(link) = activity.order.clone().filter(|_| has_parcel) else {
         return activities::refresh(cx, activity).await;

@@ -49,6 +49,7 @@ impl RunJob for PushEntry {
                 .allows(&activity, Channel::Inbox);
         if !was_seen
             && cx.now_ms() < activity.at_ms + MAX_AGE_MS
+            && !inbox::is_too_late(cx, &activity).await?
             && let Some(mut activity) = with_current_order(cx, activity).await?
         {
             inbox::name_seller(cx, &mut activity).await;

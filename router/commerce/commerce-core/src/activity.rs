@@ -23,8 +23,6 @@ pub enum ActivityKind {
     AuctionStarted,
     /// It has closed with the user in the lead. Transient; its order follows as `Won` or `PaymentDue`.
     AuctionWon,
-    /// A lot for which the user set a reminder is next, or has started. Transient.
-    LotDue,
     /// A seller whom the user follows has gone live. Transient, so that going live costs no commit for each follower.
     SellerLive,
     /// A seller whom the user follows has scheduled a show.
@@ -119,6 +117,14 @@ pub enum ActivityKind {
     ApplicationApproved,
     /// The user's application was declined, or its approval was revoked.
     ApplicationRejected,
+    /// A lot for which the user set a reminder is next, or has started.
+    LotDue,
+    /// An auction has closed, and the user's maximum or pre-bid did not win it.
+    LotLost,
+    /// It has closed below its reserve.
+    ReserveNotMet,
+    /// It was cancelled.
+    LotCanceled,
 }
 
 impl From<AuctionNotice> for ActivityKind {
@@ -142,7 +148,7 @@ impl ActivityKind {
     pub fn is_transient(self) -> bool {
         use ActivityKind::*;
         let is_bidding = matches!(self, Outbid | LeadRestored | AuctionWon);
-        is_bidding || matches!(self, AuctionSoon | AuctionStarted | LotDue | SellerLive)
+        is_bidding || matches!(self, AuctionSoon | AuctionStarted | SellerLive)
     }
 
     /// Whether a channel can carry it.
@@ -255,7 +261,7 @@ pub struct ShowLink {
 /// Something that a user should know of.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Activity {
-    /// An inbox keeps only the latest activity with this id.
+    /// An inbox has one entry for each id. See [`Activity::is_running`].
     pub id: String,
     /// What has happened.
     pub kind: ActivityKind,
@@ -292,7 +298,7 @@ pub struct Activity {
 }
 
 impl Activity {
-    /// An activity among the user's purchases. It replaces an earlier one with the same kind and key.
+    /// An activity among the user's purchases. Its kind and key must identify the occasion.
     #[must_use]
     pub fn new(kind: ActivityKind, key: impl Into<String>, at_ms: u64) -> Activity {
         Activity {
@@ -348,6 +354,15 @@ impl Activity {
         }
     }
 
+    /// Whether it stands for something that is still going on: an order's wins, tasks, messages or charges, a show's
+    /// start, or the staff's work. A later one with its id takes its place, as a new entry. Any other activity reports
+    /// one occasion, and never changes.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        use ActivityKind::*;
+        self.kind.is_task() || matches!(self.kind, Won | Message | Receipt | DisputeQueued) || self.show.is_some()
+    }
+
     /// Names the lot or the show.
     #[must_use]
     pub fn titled(mut self, title: &str) -> Activity {
@@ -376,7 +391,7 @@ impl Activity {
     pub fn topic(&self) -> NoticeTopic {
         use ActivityKind::*;
         match self.kind {
-            Outbid | LeadRestored | AuctionWon => NoticeTopic::Bids,
+            Outbid | LeadRestored | AuctionWon | LotLost | ReserveNotMet | LotCanceled => NoticeTopic::Bids,
             AuctionSoon | AuctionStarted | LotDue | ShowStarted => NoticeTopic::Reminders,
             ShowRescheduled | ShowCanceled => NoticeTopic::Reminders,
             SellerLive | ShowScheduled => NoticeTopic::Following,

@@ -9,6 +9,7 @@ use super::{
 use auction::{AuctionView, Id, Money, Outcome, Phase};
 use commerce_core::{
     context::{Context, Transaction},
+    inbox::results,
     jobs::JobVersion,
 };
 use commerce_types::{
@@ -32,7 +33,8 @@ pub(super) struct Close {
     /// The job that the close wrote has not finished. Otherwise the sale has been handed over, or it predates the
     /// outbox, or a restore has lost its order.
     pub(super) has_job: bool,
-    /// That job, unless it also has a show to update, or a restore may have given it to another close.
+    /// That job, unless it also has a show to update or bidders to notify, or a restore may have given it to another
+    /// close.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) job: Option<JobVersion>,
     /// The lot required a saved card and address, and its winner has removed one since bidding.
@@ -88,7 +90,9 @@ pub(super) async fn read(cx: &Context, view: &AuctionView) -> Result<Close> {
         cx.records.get_raw(JOB_KIND, &view.id, &job),
         read_win(cx, view),
     )?;
-    let is_plain_sale = view.truncations.is_empty() && win.as_ref().is_some_and(|win| win.show.is_none());
+    let is_plain_sale = view.truncations.is_empty()
+        && win.as_ref().is_some_and(|win| win.show.is_none())
+        && results::kind_of(cx, view).is_none();
     Ok(Close {
         lot: FreezeTerms {
             seller: view.definition.seller.clone(),

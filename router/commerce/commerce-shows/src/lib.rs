@@ -36,6 +36,7 @@ pub mod rehearsals;
 pub mod reminders;
 pub mod repair;
 pub mod schedule;
+mod scheduled_pre_bids;
 mod steps;
 mod store;
 pub mod timing;
@@ -58,6 +59,7 @@ pub fn register(registry: &mut Registry) {
     listings::register(registry);
     reminders::register(registry);
     pre_bids::register(registry);
+    scheduled_pre_bids::register(registry);
     schedule::register(registry);
     jobs::register(registry);
 }

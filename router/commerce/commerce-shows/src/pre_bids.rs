@@ -7,13 +7,13 @@
 use super::{
     claims::{discard_after_removal, show_of},
     model::Lot,
+    scheduled_pre_bids::{self, BATCH_SIZE, is_called_off, notice_kind},
     store::{SweepPreBids, find},
 };
-use api::LotStatus;
-use auction::{Action, Actor, AuctionId, Command, Id, Phase, Rights};
+use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Outcome, Phase, Rights};
 use commerce_core::{
     context::{Context, Operation, Transaction},
-    inbox::{self, Activity, ActivityKind},
+    inbox::{self, Activity},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     records::{Erasure, Export, Page, RecordKind, Retention, contention},
@@ -26,8 +26,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The delay of the review that covers a crash during a request. It must exceed the time that a command can be in flight.
 const FALLBACK_DELAY_MS: u64 = 60_000;
-/// Bidders whose records are changed concurrently.
-const BATCH_SIZE: usize = 32;
 /// The scheduled auctions that a bidder's index remembers.
 const MAX_SCHEDULED: usize = 500;
 
@@ -128,7 +126,8 @@ pub async fn index_scheduled(cx: &Context, bidder: &Id, auction: &AuctionId) -> 
         auctions.drain(..auctions.len().saturating_sub(MAX_SCHEDULED));
         Ok(ScheduledPreBids { auctions })
     };
-    cx.records.update(bidder, "", add).await.map(drop)
+    cx.records.update(bidder, "", add).await?;
+    scheduled_pre_bids::add(cx, bidder, auction).await
 }
 
 /// The auctions in a bidder's indexes. Their pre-bids may no longer stand.
@@ -156,13 +155,13 @@ pub async fn discard(cx: &Context, auction: &AuctionId) -> Result<()> {
     discard_of(cx, auction, &bidders).await
 }
 
-/// Discards these bidders' pre-bids, and notifies them if the auction is a show's lot.
+/// Discards these bidders' pre-bids, and notifies them.
 #[erased::boxed]
 pub async fn discard_of(cx: &Context, auction: &AuctionId, bidders: &[Id]) -> Result<()> {
     if bidders.is_empty() {
         return Ok(());
     }
-    let show = before_change(cx, auction).await?;
+    let index = before_change(cx, auction).await?;
     for batch in bidders.chunks(BATCH_SIZE) {
         let mut withdrawals = Vec::new();
         for bidder in batch {
@@ -170,8 +169,8 @@ pub async fn discard_of(cx: &Context, auction: &AuctionId, bidders: &[Id]) -> Re
         }
         join_all(withdrawals).await.into_iter().collect::<Result<()>>()?;
     }
-    if let Some(show) = show {
-        after_change(cx, &show, auction).await;
+    if let Some(index) = index {
+        after_change(cx, &index, auction).await;
     }
     Ok(())
 }
@@ -212,9 +211,18 @@ pub async fn after_placing(cx: &Context, bidder: &Id, show: &ShowId, lot: &Aucti
     cx.call(&update).await
 }
 
-/// Marks a pre-bid that is about to be withdrawn. If this returns a show, call [`after_change`] afterwards.
+/// The index of an auction's pre-bidders.
+pub enum PreBidIndex {
+    /// That of the lot's show.
+    Show(ShowId),
+    /// The scheduled auction's own.
+    Auction,
+}
+
+/// Marks a pre-bid that is about to be withdrawn. If this returns an index, call [`after_change`] afterwards.
 #[erased::boxed]
-pub async fn before_withdrawal(cx: &Context, bidder: &Id, lot: &AuctionId) -> Result<Option<ShowId>> {
+pub async fn before_withdrawal(cx: &Context, bidder: &Id, lot: &AuctionId) -> Result<Option<PreBidIndex>> {
+    scheduled_pre_bids::remove(cx, bidder, lot).await?;
     let Some(mut placed) = cx.records.get::<PlacedPreBid>(bidder, lot.as_str()).await? else {
         return Ok(None);
     };
@@ -226,30 +234,53 @@ pub async fn before_withdrawal(cx: &Context, bidder: &Id, lot: &AuctionId) -> Re
     let show = placed.value.show;
     cx.call(&UpdatePreBidders::review(&show, lot, FALLBACK_DELAY_MS))
         .await?;
-    Ok(Some(show))
+    Ok(Some(PreBidIndex::Show(show)))
 }
 
-/// Indexes a lot's pre-bids before a command that can discard them. If this returns a show, call [`after_change`]
-/// afterwards.
+/// Indexes a lot's pre-bids before a command that can discard them. If this returns an index, call
+/// [`after_change`] afterwards.
 #[erased::boxed]
-pub async fn before_change(cx: &Context, lot: &AuctionId) -> Result<Option<ShowId>> {
-    let show = show_of(cx, lot).await?;
-    let Some(show) = show.filter(|show| show.lot(lot).is_some_and(Lot::is_waiting)) else {
-        return Ok(None);
+pub async fn before_change(cx: &Context, lot: &AuctionId) -> Result<Option<PreBidIndex>> {
+    let Some(show) = show_of(cx, lot).await? else {
+        let has_bidders = scheduled_pre_bids::schedule_review(cx, lot, FALLBACK_DELAY_MS).await?;
+        return Ok(has_bidders.then_some(PreBidIndex::Auction));
     };
+    if !show.lot(lot).is_some_and(Lot::is_waiting) {
+        return Ok(None);
+    }
     if review(cx, &show.id, lot).await? > 0 {
         cx.call(&UpdatePreBidders::review(&show.id, lot, FALLBACK_DELAY_MS))
             .await?;
     }
-    Ok(Some(show.id))
+    Ok(Some(PreBidIndex::Show(show.id)))
 }
 
 /// Schedules a review. A failure only delays it until the fallback.
 #[erased::boxed]
-pub async fn after_change(cx: &Context, show: &ShowId, lot: &AuctionId) {
-    if let Err(error) = cx.call(&UpdatePreBidders::review(show, lot, 0)).await {
-        tracing::debug!(%show, %lot, %error, "failed to schedule a review of pre-bids");
+pub async fn after_change(cx: &Context, index: &PreBidIndex, lot: &AuctionId) {
+    let scheduled = match index {
+        PreBidIndex::Show(show) => cx.call(&UpdatePreBidders::review(show, lot, 0)).await,
+        PreBidIndex::Auction => scheduled_pre_bids::schedule_review(cx, lot, 0).await.map(drop),
+    };
+    if let Err(error) = scheduled {
+        tracing::debug!(%lot, %error, "failed to schedule a review of pre-bids");
     }
+}
+
+/// Notifies the pre-bidders of an auction that was cancelled before it opened, and empties a scheduled one's index.
+#[erased::boxed]
+pub async fn after_close(cx: &Context, view: &AuctionView) -> Result<()> {
+    // Any other close reveals its proxy bids, among which its pre-bids would be.
+    if view.phase != Phase::Closed(Outcome::Cancelled) && view.proxy_bids.is_empty() {
+        return Ok(());
+    }
+    scheduled_pre_bids::schedule_review(cx, &view.id, 0).await?;
+    if is_called_off(view)
+        && let Some(show) = show_of(cx, &view.id).await?
+    {
+        cx.call(&UpdatePreBidders::review(&show.id, &view.id, 0)).await?;
+    }
+    Ok(())
 }
 
 /// Makes the indexes agree with the lot, and returns the number of pre-bids that wait for it.
@@ -273,13 +304,11 @@ async fn review(cx: &Context, id: &ShowId, auction: &AuctionId) -> Result<usize>
         _ => {}
     }
     update.removed.extend(indexed.difference(&waiting).cloned());
-    // A closed auction may have left memory, and then lists no bidders.
-    let is_closed = lot.is_some_and(|lot| lot.status == LotStatus::Closed);
     let mut result = Ok(());
     for batch in update.removed.chunks(BATCH_SIZE) {
         let mut removals = Vec::new();
         for bidder in batch {
-            removals.push(unindex(cx, id, auction, bidder, is_closed));
+            removals.push(unindex(cx, id, auction, bidder));
         }
         // One bidder's unavailable shard must not delay the others' notices.
         result = result.and(join_all(removals).await.into_iter().collect::<Result<()>>());
@@ -291,19 +320,22 @@ async fn review(cx: &Context, id: &ShowId, auction: &AuctionId) -> Result<usize>
     Ok(waiting.len())
 }
 
-/// Deletes a bidder's record, after a notice if the pre-bid was discarded.
-async fn unindex(cx: &Context, show: &ShowId, lot: &AuctionId, bidder: &Id, is_closed: bool) -> Result<()> {
+/// Deletes a bidder's record, after a notice if the pre-bid has ended before its lot opened.
+async fn unindex(cx: &Context, show: &ShowId, lot: &AuctionId, bidder: &Id) -> Result<()> {
     let placed = cx.records.get::<PlacedPreBid>(bidder, lot.as_str()).await?;
     let Some(placed) = placed.filter(|placed| placed.value.show == *show) else {
         return Ok(());
     };
-    let is_silent = is_closed || placed.value.is_withdrawn || show.is_rehearsal();
+    let is_silent = placed.value.is_withdrawn || show.is_rehearsal();
     // The auction is read again, because the record may be that of a pre-bid placed since the review read it.
     if !is_silent && !cx.ports.cluster.pre_bidders(lot).await?.contains(bidder) {
-        let key = format!("{lot}.{}", placed.value.placed_at_ms);
-        let notice = Activity::new(ActivityKind::PreBidDiscarded, key, cx.now_ms());
-        let notice = notice.titled(&placed.value.title).in_show(show.as_id(), lot);
-        inbox::deliver(cx, bidder, notice).await?;
+        let view = cx.ports.cluster.auction(lot, Consistency::Linearizable).await?;
+        if let Some(kind) = notice_kind(cx, view.as_ref()) {
+            let key = format!("{lot}.{}", placed.value.placed_at_ms);
+            let notice = Activity::new(kind, key, cx.now_ms());
+            let notice = notice.titled(&placed.value.title).in_show(show.as_id(), lot);
+            inbox::deliver(cx, bidder, notice).await?;
+        }
     }
     let is_deleted = cx.records.delete_unchanged(&placed).await?;
     is_deleted.then_some(()).ok_or_else(contention)

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 pub const REMINDERS_MAX: usize = 200;
 /// Users who are notified concurrently.
 const PAGE_SIZE: usize = 32;
-/// Reminders that could not be sent for this long are given up, because the lot has probably closed.
+/// Reminders that could not be sent for this long are given up, as are those of a lot that has closed.
 const GIVE_UP_MS: u64 = 10 * 60_000;
 
 pub(super) fn register(registry: &mut Registry) {
@@ -220,11 +220,20 @@ struct SendReminders {
 }
 
 impl SendReminders {
+    /// A reminder that is set again has a notice of its own.
+    fn notice(&self, lot: &AuctionId, set_at_ms: u64) -> Activity {
+        let notice = Activity::new(ActivityKind::LotDue, format!("{lot}.{set_at_ms}"), self.due_ms);
+        notice.titled(&self.title).in_show(self.show.as_id(), lot)
+    }
+
     async fn send(&self, cx: &Context, lot: &AuctionId, user: Id) -> Result<()> {
         let stored = cx.records.get::<Reminder>(&user, lot.as_str()).await?;
         if let Some(stored) = stored.filter(|stored| stored.value.sent_at_ms.is_none()) {
-            let notice = Activity::new(ActivityKind::LotDue, lot.as_str(), self.due_ms).titled(&self.title);
-            inbox::deliver(cx, &user, notice.in_show(self.show.as_id(), lot)).await?;
+            let notice = self.notice(lot, stored.value.set_at_ms);
+            match cx.has_release_formats() {
+                true => inbox::deliver(cx, &user, notice).await?,
+                false => inbox::push::send(cx, &user, &notice).await?,
+            }
             let sent = Reminder {
                 show: self.show.clone(),
                 title: self.title.clone(),
@@ -251,7 +260,7 @@ impl Job for SendReminders {
 impl RunJob for SendReminders {
     async fn run(&self, cx: &Context, attempt: JobAttempt<'_>) -> Result<JobOutcome> {
         let (lot, mut after, mut result) = (attempt.partition, None::<String>, Ok(JobOutcome::Done));
-        while cx.now_ms() < self.due_ms + GIVE_UP_MS {
+        while cx.now_ms() < self.due_ms + GIVE_UP_MS && !inbox::is_too_late(cx, &self.notice(lot, 0)).await? {
             let page = Page {
                 after: after.as_deref(),
                 ..Page::first(PAGE_SIZE)

@@ -19,6 +19,7 @@ mod market;
 mod money;
 mod mutants;
 mod node;
+mod notices;
 mod restores;
 mod scripts;
 mod seller_lists;

@@ -21,7 +21,7 @@ pub struct UserSummary {
     pub offers: Vec<String>,
     /// The followed sellers who went live in the last 30 minutes, newest first.
     pub live: Vec<Notification>,
-    /// The reminders that were sent in that time, newest first.
+    /// The reminders that were sent in that time and whose lots have not closed, newest first.
     pub reminders: Vec<LotReminder>,
     /// Whether the user has a photo or a banner.
     pub has_images: bool,

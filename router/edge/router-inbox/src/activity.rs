@@ -109,13 +109,16 @@ pub(crate) struct InboxPage {
 
 /// List the caller's activities, newest first. An inbox keeps 200 to 300 of them.
 ///
-/// Nobody is notified of their own action on an order, and an activity never holds a message's text, a name or an
-/// address. An order has one entry for its wins, one for its messages, and one for the payments that its seller must
-/// act on. A newer one replaces it, under a new number. An account that claims a guest gets the guest's unread and
-/// later activities.
+/// Nobody is notified of their own action on an order, except by a receipt or a refund. An activity never holds a
+/// message's text, a name or an address. An account that claims a guest gets the guest's unread and later activities.
 ///
-/// Being outbid, the start of a lot and a followed seller going live reach open pages and devices, but are neither
-/// listed nor e-mailed.
+/// An activity reports one occasion, such as one refund with its own amount, and never changes. The exceptions follow
+/// something that is still going on: an order has one entry for its wins, one for its messages, and one for each kind
+/// of task, and a show has one for its start. A newer one replaces it, under a new number.
+///
+/// A bidder who left a maximum or a pre-bid and did not win gets `lot_lost`, `reserve_not_met` or `lot_canceled`. So
+/// does the leader of a lot that did not sell. Being outbid, the start of a watched auction and a followed seller going
+/// live reach open pages and devices, but are neither listed nor e-mailed.
 #[utoipa::path(get, path = "/api/v1/me/activity", tag = "inbox", params(InboxQuery),
     responses((status = 200, body = InboxPage), Problems<400, 401, 403, 422>))]
 pub(crate) async fn list(

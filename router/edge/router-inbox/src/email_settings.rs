@@ -181,7 +181,6 @@ pub(crate) async fn change(
     if request.utc_offset_minutes.unwrap_or(0).unsigned_abs() > MAX_UTC_OFFSET_MINUTES {
         return Err(invalid("utc_offset_minutes", "must be from -840 to 840"));
     }
-    request.channels.iter().try_for_each(TopicChannels::check)?;
     let apply = move |contact: &mut Contact| {
         for (topic, field) in request.topics.fields() {
             if let Some(is_on) = *field {

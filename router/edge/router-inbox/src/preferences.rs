@@ -1,21 +1,17 @@
 //! The table of topics by channels, as the API shows and changes it.
 
-use commerce::inbox::{
-    Channel, NoticeTopic,
-    preferences::{Preferences, is_offered},
-};
-use router_core::http::{problem::Problem, text::invalid};
+use commerce::inbox::{Channel, NoticeTopic, preferences::Preferences};
 use serde::{Deserialize, Serialize};
 use utoipa::{
     ToSchema,
     openapi::{ObjectBuilder, Type},
 };
 
-/// How the user is told of one topic. A channel that cannot be chosen is `null`. In a change, it stays as it is.
+/// How the user is told of one topic. In a change, a channel that is `null` stays as it is.
 ///
 /// The topics are `payments` (what the user owes, and second-chance offers), `purchases` (receipts, shipments, refunds
-/// and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of saved shows), `following` and `staff`. Every
-/// channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`. `bids` has no e-mail.
+/// and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of shows and lots), `following` and `staff`.
+/// Every channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`.
 /// A change of the bank account is sent on every channel, and the receipt of a withdrawal is always e-mailed.
 /// The kinds `won`, `payment_confirmed`, `sold` and `paid_out` are never e-mailed.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -39,7 +35,7 @@ fn topic_schema() -> ObjectBuilder {
 impl TopicChannels {
     /// The whole table.
     pub(crate) fn rows(preferences: &Preferences) -> Vec<TopicChannels> {
-        let cell = |topic, channel| is_offered(topic, channel).then(|| preferences.is_on(topic, channel));
+        let cell = |topic, channel| Some(preferences.is_on(topic, channel));
         let row = |topic| TopicChannels {
             topic,
             inbox: cell(topic, Channel::Inbox),
@@ -56,14 +52,6 @@ impl TopicChannels {
             (Channel::Email, self.email),
         ];
         cells.into_iter().filter_map(|(channel, is_on)| Some((channel, is_on?)))
-    }
-
-    /// Refuses a change of a cell that cannot be chosen.
-    pub(crate) fn check(&self) -> Result<(), Problem> {
-        if self.changes().any(|(channel, _)| !is_offered(self.topic, channel)) {
-            return Err(invalid("channels", "the topic bids is never sent by e-mail"));
-        }
-        Ok(())
     }
 
     pub(crate) fn apply(&self, preferences: &mut Preferences) {

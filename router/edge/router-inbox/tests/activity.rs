@@ -101,7 +101,10 @@ async fn staff_learn_of_an_application_and_the_applicant_of_the_decision() {
         .await;
     }
     assert_eq!(shop.get("admin/queues", &olga).await["applications"], 0);
-    assert_eq!(news(&shop, &shop.seller).await, "application_approved");
+    assert_eq!(
+        news(&shop, &shop.seller).await,
+        "application_approved application_rejected"
+    );
 }
 
 #[tokio::test]
@@ -148,19 +151,23 @@ async fn a_dispute_reaches_the_operators_once_and_no_former_one() {
 }
 
 #[tokio::test]
-async fn a_channel_is_chosen_only_where_the_topic_has_it() {
-    for (topic, is_accepted) in [("sales", true), ("following", true), ("bids", false)] {
-        let shop = Shop::new().await;
-        let ann = shop.edge.member("ann");
-        let change = json!({"channels": [{"topic": topic, "email": true}]});
-        let (status, body) = shop
-            .edge
-            .call(Method::POST, "/api/v1/me/email/preferences", Some(&ann), change)
-            .await;
-        assert_eq!(status.is_success(), is_accepted, "{topic}: {body}");
-        let settings = shop.get("me/email", &ann).await;
-        let rows = settings["channels"].as_array().unwrap();
-        let row = rows.iter().find(|row| row["topic"] == topic).unwrap();
-        assert_eq!(row["email"].as_bool(), is_accepted.then_some(true));
-    }
+async fn turning_one_topic_back_on_leaves_the_others_off() {
+    let shop = Shop::new().await;
+    let ann = shop.edge.member("ann");
+    let mailed = async |topics: &[&str], is_on: bool| {
+        let channels: Vec<_> = topics
+            .iter()
+            .map(|topic| json!({"topic": topic, "email": is_on}))
+            .collect();
+        let change = json!({"channels": channels});
+        let settings = shop.ok(Method::POST, "me/email/preferences", &ann, change).await;
+        let rows = settings["channels"].as_array().unwrap().iter();
+        let mailed = rows.filter(|row| row["email"] == true);
+        Vec::from_iter(mailed.map(|row| row["topic"].as_str().unwrap())).join(" ")
+    };
+    let defaults = "payments purchases sales messages disputes bids staff";
+    assert_eq!(mailed(&[], true).await, defaults);
+    assert_eq!(mailed(&Vec::from_iter(defaults.split(' ')), false).await, "");
+    assert_eq!(mailed(&["sales"], true).await, "sales");
+    assert_eq!(mailed(&["bids"], true).await, "sales bids");
 }

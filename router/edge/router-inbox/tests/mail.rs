@@ -38,7 +38,7 @@ async fn verify(shop: &Shop, server: &SmtpServer, who: &TestUser, address: &str)
 }
 
 /// A site, and a buyer with a verified address.
-async fn set_up() -> (SmtpServer, Shop, TestUser) {
+pub(crate) async fn set_up() -> (SmtpServer, Shop, TestUser) {
     let server = SmtpServer::start("starttls").await;
     let shop = shop_with(Some(server.options.clone())).await;
     let ann = shop.edge.member("ann");

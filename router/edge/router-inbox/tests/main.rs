@@ -7,4 +7,5 @@ mod mail;
 mod postfix;
 mod postfix_site;
 mod receipts;
+mod results;
 mod smtp_server;

@@ -1,4 +1,4 @@
-//! Sends one notice to a large audience, such as a seller's followers.
+//! Sends one notice to a large audience, such as a seller's followers or an auction's bidders.
 //!
 //! A job serves one page of the audience, and then replaces itself with a job for the next page and one for the users
 //! who failed. A crash repeats one page, whose inboxes recognize the notice and send nothing again.
@@ -7,32 +7,51 @@ use super::{Activity, deliver};
 use crate::{
     context::{Context, Operation, Transaction},
     follows::{Follower, Following},
-    jobs::{Job, JobAttempt, JobOutcome, RunJob},
+    jobs::{self, Job, JobAttempt, JobOutcome, RunJob},
     records::{Page, RecordKind},
     registry::Registry,
 };
-use auction::Id;
+use auction::{AuctionId, Event, EventKind, Id};
 use commerce_types::error::{Error, Result};
 use futures_util::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The queue of the jobs.
 pub const QUEUE: &str = "announcements";
 /// Users in a page of a stored notice, each of whom costs a commit.
 const STORED_PAGE_SIZE: usize = 200;
 const TRANSIENT_PAGE_SIZE: usize = 1_000;
+/// The events that one page of an auction's bidders may read.
+const MAX_EVENTS: usize = 500;
 const MAX_CONCURRENT_USERS: usize = 16;
 
 pub(super) fn register(registry: &mut Registry) {
     registry.job::<FanOut>().operation::<ContinueFanOut>();
 }
 
-/// The users who subscribe to a subject, such as a seller or a show.
+/// The users to whom a notice goes.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Audience {
-    subject: Id,
-    index_kind: String,
-    member_kind: String,
+#[serde(untagged)]
+pub enum Audience {
+    /// Those who subscribe to a subject. See [`Audience::of`].
+    Subscribers {
+        /// A seller or a show.
+        subject: Id,
+        /// The kind of the records in the subject's partition.
+        index_kind: String,
+        /// The kind of the records in the users' partitions.
+        member_kind: String,
+    },
+    /// Those who placed a maximum or a pre-bid on a closed auction, and its last leader.
+    Bidders {
+        /// The auction.
+        auction: AuctionId,
+        /// The `seq` of its close.
+        close_seq: u64,
+        /// The ids of its winner, who is left out.
+        winner_ids: Vec<Id>,
+    },
 }
 
 impl Audience {
@@ -40,7 +59,7 @@ impl Audience {
     /// in the user's partition, named after the subject.
     #[must_use]
     pub fn of<Index: RecordKind, Member: RecordKind>(subject: &Id) -> Audience {
-        Audience {
+        Audience::Subscribers {
             subject: subject.clone(),
             index_kind: Index::KIND.into(),
             member_kind: Member::KIND.into(),
@@ -53,9 +72,65 @@ impl Audience {
         Audience::of::<Follower, Following>(seller)
     }
 
+    /// Distinguishes the audiences of one notice.
+    fn key(&self) -> &str {
+        match self {
+            Audience::Subscribers { index_kind, .. } => index_kind,
+            Audience::Bidders { .. } => "bidders",
+        }
+    }
+
+    /// About `size` candidates after a cursor, and the cursor of the next page.
+    async fn page(&self, cx: &Context, after: &str, size: usize) -> Result<(Vec<Id>, Option<String>)> {
+        match self {
+            Audience::Subscribers {
+                subject, index_kind, ..
+            } => {
+                let page = Page {
+                    after: Some(after).filter(|after| !after.is_empty()),
+                    ..Page::first(size)
+                };
+                let index = cx.records.list_raw(index_kind, subject, page).await?;
+                let users = index.iter().filter_map(|entry| Id::parse(&entry.name)).collect();
+                Ok((users, index.get(size - 1).map(|last| last.name.clone())))
+            }
+            Audience::Bidders { auction, close_seq, .. } => {
+                let after = after.parse().unwrap_or(0);
+                let events = cx.ports.cluster.events(auction, after, MAX_EVENTS, *close_seq).await?;
+                let (mut users, mut next) = (BTreeSet::new(), None);
+                for event in &events {
+                    // The close itself names a leader only if the auction sold.
+                    let is_last = event.seq + 1 == *close_seq;
+                    users.extend(maximum_bidder(event).cloned());
+                    users.extend(event.leader.clone().filter(|_| is_last));
+                    next = (event.seq + 1 < *close_seq).then(|| event.seq.to_string());
+                    if users.len() >= size {
+                        break;
+                    }
+                }
+                Ok((Vec::from_iter(users), next))
+            }
+        }
+    }
+
     async fn includes(&self, cx: &Context, user: &Id) -> Result<bool> {
-        let member = cx.records.get_raw(&self.member_kind, user, self.subject.as_str());
-        Ok(member.await?.is_some())
+        match self {
+            Audience::Subscribers {
+                subject, member_kind, ..
+            } => Ok(cx.records.get_raw(member_kind, user, subject.as_str()).await?.is_some()),
+            Audience::Bidders { winner_ids, .. } => Ok(!winner_ids.contains(user)),
+        }
+    }
+}
+
+/// The bidder who placed a hidden maximum with this event.
+fn maximum_bidder(event: &Event) -> Option<&Id> {
+    match &event.kind {
+        EventKind::Bid {
+            commitment: Some(_), ..
+        }
+        | EventKind::Raise { .. } => event.actor.as_ref(),
+        _ => None,
     }
 }
 
@@ -63,7 +138,7 @@ impl Audience {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Batch {
-    /// The page after this user.
+    /// The page after this cursor.
     After(String),
     /// Users whose notice failed. They are retried on their own, so that they delay nobody else.
     Failed(Vec<Id>),
@@ -77,7 +152,7 @@ impl Batch {
     #[must_use]
     pub fn key(&self) -> String {
         match self {
-            Batch::After(user) => format!("after.{user}"),
+            Batch::After(cursor) => format!("after.{cursor}"),
             Batch::Failed(users) => format!("failed.{}", users.first().map_or("", Id::as_str)),
         }
     }
@@ -100,16 +175,9 @@ impl Batch {
                 } else {
                     STORED_PAGE_SIZE
                 };
-                let page = Page {
-                    after: Some(after.as_str()).filter(|after| !after.is_empty()),
-                    ..Page::first(size)
-                };
-                let index = cx
-                    .records
-                    .list_raw(&audience.index_kind, &audience.subject, page)
-                    .await?;
-                remaining.extend(index.get(size - 1).map(|last| Batch::After(last.name.clone())));
-                index.iter().filter_map(|entry| Id::parse(&entry.name)).collect()
+                let (users, next) = audience.page(cx, after, size).await?;
+                remaining.extend(next.map(Batch::After));
+                users
             }
         };
         let send = |user: Id| async move {
@@ -168,6 +236,25 @@ pub fn fan_out_except(
     })
 }
 
+/// Like [`fan_out`], outside a transaction. The jobs are stored in `partition`.
+pub(super) async fn start(
+    cx: &Context,
+    partition: &Id,
+    audience: Audience,
+    activity: Activity,
+    expires_ms: u64,
+) -> Result<()> {
+    let job = FanOut {
+        audience,
+        skipped: None,
+        activity,
+        expires_ms,
+        batch: Batch::FIRST,
+    };
+    let write = jobs::scheduling_write(&job, cx.now_ms())?;
+    cx.records.commit(partition, vec![write]).await.map(drop)
+}
+
 #[derive(Clone, Serialize, Deserialize)]
 struct FanOut {
     audience: Audience,
@@ -187,7 +274,7 @@ impl Job for FanOut {
 
     fn key(&self) -> String {
         let Activity { id, at_ms, .. } = &self.activity;
-        format!("{id}.{at_ms}.{}.{}", self.audience.index_kind, self.batch.key())
+        format!("{id}.{at_ms}.{}.{}", self.audience.key(), self.batch.key())
     }
 }
 

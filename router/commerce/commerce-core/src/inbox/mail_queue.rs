@@ -35,7 +35,11 @@ pub(super) async fn enqueue(tx: &mut Transaction<'_>, inbox: &mut Inbox, activit
     let can_wait = !activity.kind.is_urgent() && activity.kind != ActivityKind::ShowStarted;
     let mailed_ms = inbox.mailed_ms.filter(|_| can_wait);
     let quiet_until_ms = mailed_ms.map_or(0, |mailed_ms| mailed_ms + QUIET_DELAYS * mailer.delay_ms());
-    let due_ms = quiet_until_ms.max(tx.now_ms() + mailer.delay_ms());
+    let due_ms = match activity.kind {
+        // Its lot would be sold by the end of the delay.
+        ActivityKind::LotDue => tx.now_ms(),
+        _ => quiet_until_ms.max(tx.now_ms() + mailer.delay_ms()),
+    };
     if inbox.mail_due_ms.is_none_or(|scheduled_ms| due_ms < scheduled_ms) {
         inbox.mail_due_ms = Some(due_ms);
         let job = Change::Put(job_value(due_ms, &[]));

@@ -11,6 +11,7 @@ pub mod mail_lease;
 pub mod mail_queue;
 pub mod preferences;
 pub mod push;
+pub mod results;
 pub mod staff;
 #[cfg(test)]
 mod tests;
@@ -26,7 +27,7 @@ use crate::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use auction::{AuctionId, Id};
+use auction::{AuctionId, Id, Phase};
 use commerce_types::{
     error::Result,
     ids::{is_guest, is_registered},
@@ -173,9 +174,11 @@ pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
         return emit(tx, &owner.account, activity.clone());
     }
     let replaced = tx.get::<InboxEntry>(&activity.id).await?;
+    // The previous release gives one id to all occasions of a kind, such as a lot's refunds.
+    let is_final = !activity.is_running() && tx.context().has_release_formats();
     let is_known = |old: &InboxEntry| {
         let is_same_show = activity.show.is_some() && old.activity.show == activity.show;
-        is_same_show || old.activity.at_ms > activity.at_ms || old.activity == *activity
+        is_final || is_same_show || old.activity.at_ms > activity.at_ms || old.activity == *activity
     };
     if replaced.as_ref().is_some_and(is_known) || is_erased(tx, activity.at_ms).await? {
         return Ok(());
@@ -251,6 +254,16 @@ pub async fn deliver(cx: &Context, user: &Id, activity: Activity) -> Result<()> 
     }
     let user = user.clone();
     cx.call(&DeliverActivity { user, activity }).await
+}
+
+/// Whether a notice is a reminder whose lot has closed, and so must no longer be sent.
+#[erased::boxed]
+pub async fn is_too_late(cx: &Context, activity: &Activity) -> Result<bool> {
+    let Some(lot) = activity.lot.as_ref().filter(|_| activity.kind == ActivityKind::LotDue) else {
+        return Ok(false);
+    };
+    let view = cx.ports.cluster.auction(lot, Consistency::Linearizable).await?;
+    Ok(view.is_none_or(|view| matches!(view.phase, Phase::Closed(_))))
 }
 
 /// Reads the name of a show's seller into a notice. An unavailable account only leaves it out.

@@ -13,6 +13,9 @@ const ORDER_TOPICS: [NoticeTopic; 5] = [
     NoticeTopic::Disputes,
 ];
 
+/// The topics whose e-mail is on by default, unless that of every order topic is off.
+const LATER_TOPICS: [NoticeTopic; 2] = [NoticeTopic::Bids, NoticeTopic::Staff];
+
 /// The cells that a user has changed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Preferences {
@@ -21,12 +24,6 @@ pub struct Preferences {
     /// The other cells.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     choices: BTreeMap<NoticeTopic, BTreeMap<Channel, bool>>,
-}
-
-/// Whether the table has this cell. Bids move too fast for e-mail.
-#[must_use]
-pub fn is_offered(topic: NoticeTopic, channel: Channel) -> bool {
-    topic != NoticeTopic::Bids || channel != Channel::Email
 }
 
 /// Whether this cell is stored in `muted` instead of `choices`.
@@ -44,7 +41,7 @@ impl Preferences {
             // A show sells a lot a minute, often from the phone that would ring.
             Channel::Push => topic != NoticeTopic::Sales,
             // A user who has unsubscribed from everything must not get e-mail on a topic that they never saw.
-            Channel::Email if topic == NoticeTopic::Staff => self.muted.len() < ORDER_TOPICS.len(),
+            Channel::Email if LATER_TOPICS.contains(&topic) => self.muted.len() < ORDER_TOPICS.len(),
             // E-mail about shows is advertising, so it is opt-in.
             Channel::Email => ORDER_TOPICS.contains(&topic) && !self.muted.contains(&topic),
         })
@@ -58,6 +55,12 @@ impl Preferences {
         if !is_order_mail(topic, channel) {
             self.choices.entry(topic).or_default().insert(channel, is_on);
         } else if is_on {
+            // Their default is about to change, which must not turn them on.
+            for later in LATER_TOPICS {
+                if !self.is_on(later, channel) {
+                    self.choices.entry(later).or_default().insert(channel, false);
+                }
+            }
             self.muted.remove(&topic);
         } else {
             self.muted.insert(topic);

@@ -134,16 +134,22 @@ fn waiting_lines(kind: Kind, order: &Order) -> Vec<LineIndex> {
     })
 }
 
-fn of_event(kind: Kind, order: &Order, event: &Event, line: &Line) -> Activity {
+/// `sequence` is the event's number among those of its seller.
+fn of_event(kind: Kind, order: &Order, event: &Event, sequence: u64, line: &Line) -> Activity {
     let (lots, amount) = match kind {
         Kind::PaymentReceived | Kind::PaymentReported => {
             let lines = waiting_lines(kind, order);
             let total: Money = lines.iter().map(|at| order.lines[*at].total()).sum();
             (lines.len(), total)
         }
+        // The event has the lot's total, which includes the partial refunds that were announced before.
+        Kind::Refunded if event.kind == EventKind::Refunded => (1, event.amount.excess_over(line.refunded())),
         _ => (event.lines.len(), event.amount),
     };
     let mut activity = about(kind, order, line, event.at_ms);
+    if !activity.is_running() {
+        activity.id = Activity::new(kind, format!("{} {sequence}", activity.id), 0).id;
+    }
     activity.is_return = kind == Kind::Canceled && line.standing_withdrawal().is_some();
     // The amount of any other event is the lots' total, which would be mistaken for what was paid out or taken back.
     let has_amount = kind.is_task()
@@ -166,12 +172,12 @@ async fn notify(tx: &mut Transaction<'_>, role: Role, line: &Line, activity: Act
     inbox::add(tx, &Activity { area, ..activity }).await
 }
 
-/// Tells each party of the events that they did not cause themselves, and gives them their receipts.
-pub(crate) async fn record(tx: &mut Transaction<'_>, order: &Order, events: &[Event]) -> Result<()> {
+/// Tells each party of the events that they did not cause themselves, and gives them their receipts and refunds.
+pub(crate) async fn record(tx: &mut Transaction<'_>, order: &Order, events: &[Event], sequences: &[u64]) -> Result<()> {
     if events.iter().any(|event| event.kind == EventKind::Migrated) {
         return Ok(());
     }
-    for event in events {
+    for (event, sequence) in events.iter().zip(sequences) {
         let Some(at) = event.lines.last() else { continue };
         let line = &order.lines[*at];
         let (mut for_buyer, for_seller) = kinds(order, event, line);
@@ -180,8 +186,9 @@ pub(crate) async fn record(tx: &mut Transaction<'_>, order: &Order, events: &[Ev
             for_buyer = None;
         }
         for (role, kind) in [(Role::Buyer, for_buyer), (Role::Seller, for_seller)] {
-            if let Some(kind) = kind.filter(|kind| role != event.actor.role || kind.is_receipt()) {
-                notify(tx, role, line, of_event(kind, order, event, line)).await?;
+            let is_told = |kind: &Kind| role != event.actor.role || kind.is_receipt() || *kind == Kind::Refunded;
+            if let Some(kind) = kind.filter(is_told) {
+                notify(tx, role, line, of_event(kind, order, event, *sequence, line)).await?;
             }
         }
     }

@@ -147,9 +147,16 @@ async fn announce(tx: &mut Transaction<'_>, before: Option<&PayoutBatch>, batch:
             notify(tx, ActivityKind::PayoutReturned, batch, batch.amount).await?;
         }
     }
-    if batch.reversed > before.map_or(Money::ZERO, |known| known.reversed) {
+    let reversed_before = before.map_or(Money::ZERO, |known| known.reversed);
+    if batch.reversed > reversed_before {
         publish(tx, "payout.reversed", batch).await?;
-        notify(tx, ActivityKind::PayoutReturned, batch, batch.reversed).await?;
+        notify(
+            tx,
+            ActivityKind::PayoutReturned,
+            batch,
+            batch.reversed - reversed_before,
+        )
+        .await?;
     }
     Ok(())
 }
@@ -172,10 +179,11 @@ async fn publish(tx: &mut Transaction<'_>, kind: &str, batch: &PayoutBatch) -> R
 }
 
 async fn notify(tx: &mut Transaction<'_>, kind: ActivityKind, batch: &PayoutBatch, amount: Money) -> Result<()> {
+    let occasion = format!("{} {} {amount} {}", batch.key, batch.reversed, tx.now_ms());
     let activity = Activity {
         area: Area::Sales,
         amount: Some((amount.get(), batch.currency)),
-        ..Activity::new(kind, batch.key.as_str(), tx.now_ms())
+        ..Activity::new(kind, occasion, tx.now_ms())
     };
     inbox::add(tx, &activity).await
 }

@@ -260,7 +260,6 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
     let is_claim_changed = balances::risk::track(tx, &order, is_buyer_synced).await?;
     tx.put(&name, &order).await?;
     balances::count_order(tx, &order).await?;
-    crate::activities::record(tx, &order, &events).await?;
     if order.is_open() {
         tx.put(&name, &OpenOrder::of(&order)).await?;
     } else {
@@ -272,6 +271,7 @@ async fn write(tx: &mut Transaction<'_>, transition: Transition) -> Result<Order
         tx.append(&format!("{name}.{}", sortable(sequence)), event)?;
         sequences.push(sequence);
     }
+    crate::activities::record(tx, &order, &events, &sequences).await?;
     // A base fee that moves to another lot can change the tax report without changing an account.
     if !postings.is_empty() || !tax.is_empty() {
         post(tx, &order, &events, postings, tax, references).await?;

@@ -1,11 +1,13 @@
-//! Each inbox's badges agree with its entries, and each buyer has been told of each win, offer and charge.
+//! Each inbox's badges agree with its entries, and no notice has changed. Each buyer has been told of each win, offer
+//! and charge, and the notices of a lot's refunds add up to what was refunded.
 
 use super::{decode, decode_put};
 use crate::{clients::account_of, world::State};
 use commerce::{
     inbox::{ActivityKind, Area, Inbox, InboxEntry},
-    orders::model::Order,
+    orders::model::{LineState, Order},
 };
+use std::collections::BTreeMap;
 
 pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     let entries = state.of_kind("inbox_entry");
@@ -31,7 +33,9 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
     if written.any(|order| order.is_v1()) || !state.stored_states.is_empty() || !state.restores.is_empty() {
         return;
     }
+    check_unchanged(state, found);
     for order in orders {
+        check_refunds(state, order, found);
         check_receipts(state, order, found);
     }
     let lines = orders
@@ -53,6 +57,47 @@ pub(super) fn check(state: &State, orders: &[Order], found: &mut Vec<String>) {
         });
         if !is_told && !state.erased.contains(&buyer) && !state.departed.contains(&buyer) {
             found.push(format!("{buyer} was not told of {}", line.key()));
+        }
+    }
+}
+
+fn check_unchanged(state: &State, found: &mut Vec<String>) {
+    let mut first = BTreeMap::new();
+    for commit in state.log.iter().map(|applied| &applied.commit) {
+        let entries = commit.writes.iter().filter(|write| write.kind == "inbox_entry");
+        for InboxEntry { activity, .. } in entries.filter_map(decode_put::<InboxEntry>) {
+            let key = (&commit.partition, activity.id.clone());
+            if !activity.is_running() && *first.entry(key).or_insert_with(|| activity.clone()) != activity {
+                found.push(format!("a {:?} notice of {} changed", activity.kind, commit.partition));
+            }
+        }
+    }
+}
+
+/// With cards, a refund can also fail and be announced again, or return a charge that no lot has.
+fn check_refunds(state: &State, order: &Order, found: &mut Vec<String>) {
+    let is_by_card = order.payments.iter().any(|payment| payment.facts.revision > 0);
+    for line in order.lines.iter().filter(|_| !is_by_card) {
+        let buyer = account_of(&line.buyer);
+        if line.state() != LineState::Refunded || state.erased.contains(&buyer) || state.departed.contains(&buyer) {
+            continue;
+        }
+        let entries = state.of_kind("inbox_entry").map(decode::<InboxEntry>);
+        let refunds = entries.map(|entry| entry.activity).filter(|activity| {
+            let link = activity.order.as_ref();
+            activity.kind == ActivityKind::Refunded
+                && link.is_some_and(|link| link.auction == line.auction && link.offer == line.offer)
+        });
+        let told: u64 = refunds
+            .filter_map(|refund| refund.amount)
+            .map(|(amount, _)| amount)
+            .sum();
+        if told != line.total().get() {
+            found.push(format!(
+                "{buyer} was told of refunds of {told} for {}, not {}",
+                line.key(),
+                line.total()
+            ));
         }
     }
 }

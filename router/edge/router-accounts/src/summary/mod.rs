@@ -1,20 +1,20 @@
 //! The `summary` topic of the socket: what every page needs to know about its user, as one frame.
 
-mod drafts;
 mod open_auctions;
+mod phase_watches;
 mod stored;
 
-use auction::Id;
+use auction::{Id, Phase};
 use commerce::{
     inbox::Inbox,
     registry::Registry,
     shows::{announcements::NEWS_MS, reminders::Reminder},
     site::{self, Site, consents::Consents},
 };
-use drafts::{DraftEnd, DraftWatches};
 use futures_util::{StreamExt as _, stream};
 use marketplace::topic::Topic;
 use open_auctions::OpenAuctions;
+use phase_watches::{PhaseChange, PhaseWatches};
 use placement::NodeId;
 use router_auctions::lists::AuctionLists;
 use router_core::{
@@ -56,7 +56,8 @@ pub fn source(social: Arc<Social>, rooms: Arc<Rooms>, lists: Arc<AuctionLists>) 
         rooms,
         lists,
         cache,
-        drafts: DraftWatches::default(),
+        openings: PhaseWatches::until(|phase| phase != Phase::Draft),
+        closes: PhaseWatches::until(|phase| matches!(phase, Phase::Closed(_))),
     });
     Box::new(move |user, publisher| {
         let topic = SummaryTopic {
@@ -65,7 +66,7 @@ pub fn source(social: Arc<Social>, rooms: Arc<Rooms>, lists: Arc<AuctionLists>) 
             updates: publisher.updates.clone(),
             user,
             alerts: OnceLock::new(),
-            drafts: watch::Sender::new(Vec::new()),
+            awaited: watch::Sender::new(Vec::new()),
             is_provisional: AtomicBool::new(false),
         };
         publisher.follow(Box::new(topic))
@@ -79,7 +80,7 @@ struct SummaryTopic {
     user: Id,
     /// Set once the user follows a seller.
     alerts: OnceLock<AlertsGuard>,
-    drafts: watch::Sender<Vec<DraftEnd>>,
+    awaited: watch::Sender<Vec<PhaseChange>>,
     /// A part of the last summary was unreadable.
     is_provisional: AtomicBool,
 }
@@ -91,18 +92,19 @@ impl ShardTopic for SummaryTopic {
         let mut records = self.social.routes.changes(Topic::Records(self.user.clone()));
         // Each watch starts with an item, and one read serves both.
         let (first, _) = tokio::join!(account.next(), records.next());
-        let drafts = drafts::ends(self.drafts.subscribe(), self.social.routes.me());
+        let phases = phase_watches::completions(self.awaited.subscribe(), self.social.routes.me());
         Ok(stream::iter(first)
-            .chain(stream::select_all([account, records, drafts]))
+            .chain(stream::select_all([account, records, phases]))
             .boxed())
     }
 
     async fn read(&self, _: NodeId) -> Result<Update, Problem> {
         let cx = &self.social.commerce;
         let user = self.user.clone();
-        let stored = cx.delegate(&ReadSummary { user }).await?;
-        let own = self.auctions.among(&stored.auctions).await?;
-        self.drafts.send_replace(own.drafts);
+        let mut stored = cx.delegate(&ReadSummary { user }).await?;
+        let mut own = self.auctions.among(&stored.auctions).await?;
+        self.auctions.retain_unclosed(&mut stored.reminders, &mut own).await;
+        self.awaited.send_replace(own.awaited);
         let live = if stored.following.is_empty() {
             Ok(Vec::new())
         } else {

@@ -1,11 +1,12 @@
 //! Finds the open ones among a user's auctions, from a list that all users of the edge share.
 
 use super::{
-    drafts::{DraftEnd, DraftWatches},
+    phase_watches::{PhaseChange, PhaseWatches},
     stored::RelatedAuction,
 };
 use crate::my_auctions::read_view;
 use auction::{Id, Phase};
+use commerce::shows::reminders::Reminder;
 use futures_util::future::join_all;
 use router_auctions::lists::AuctionLists;
 use router_core::{
@@ -14,7 +15,11 @@ use router_core::{
     util::{shared_cache::SharedCache, time::wall_ms},
 };
 use router_live::room::Rooms;
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 const MAX_AGE: Duration = Duration::from_secs(10);
 /// Covers the lag of the listed replicas, and the skew between the nodes' clocks.
@@ -31,14 +36,16 @@ pub(super) struct OpenAuctions {
     pub(super) rooms: Arc<Rooms>,
     pub(super) lists: Arc<AuctionLists>,
     pub(super) cache: SharedCache<(), Arc<UnclosedList>, Problem>,
-    pub(super) drafts: DraftWatches,
+    pub(super) openings: PhaseWatches,
+    pub(super) closes: PhaseWatches,
 }
 
 #[derive(Default)]
 pub(super) struct OwnAuctions {
     pub(super) open: Vec<String>,
-    /// The drafts of other sellers, which open without a change to the account.
-    pub(super) drafts: Vec<DraftEnd>,
+    /// What changes the summary without a change to the account: the opening of another seller's draft, and the
+    /// close of a reminder's lot.
+    pub(super) awaited: Vec<PhaseChange>,
     /// An auction is unreadable.
     pub(super) is_provisional: bool,
 }
@@ -65,13 +72,35 @@ impl OpenAuctions {
                 Ok(Phase::Closed(_)) | Err(RouteError::NotFound | RouteError::Lost) => {}
                 Ok(Phase::Draft) if auction.sells => {}
                 Ok(Phase::Draft) => own
-                    .drafts
-                    .push(self.drafts.end_of(&self.rooms.routes, &auction.id).await),
+                    .awaited
+                    .push(self.openings.of(&self.rooms.routes, &auction.id).await),
                 Err(_) => own.is_provisional |= !auction.sells,
                 Ok(_) => own.open.push(String::from(&auction.id)),
             }
         }
         Ok(own)
+    }
+
+    /// Drops the reminders whose lots have closed, or may have.
+    pub(super) async fn retain_unclosed(&self, reminders: &mut BTreeMap<String, Reminder>, own: &mut OwnAuctions) {
+        let mut reads = Vec::new();
+        for lot in reminders.keys().map(String::as_str).filter_map(Id::parse) {
+            reads.push(async move {
+                let view = read_view(&self.rooms, &lot).await;
+                (lot, view.map(|view| view.phase))
+            });
+        }
+        for (lot, phase) in join_all(reads).await {
+            match phase {
+                Ok(Phase::Closed(_)) | Err(RouteError::NotFound | RouteError::Lost) => {}
+                Ok(_) => {
+                    own.awaited.push(self.closes.of(&self.rooms.routes, &lot).await);
+                    continue;
+                }
+                Err(_) => own.is_provisional = true,
+            }
+            reminders.remove(lot.as_str());
+        }
     }
 
     async fn phase(&self, auction: &RelatedAuction, listed: Option<Phase>) -> Result<Phase, RouteError> {

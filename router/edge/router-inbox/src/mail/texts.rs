@@ -76,7 +76,7 @@ pub(super) fn heading(kind: ActivityKind) -> Text {
     use ActivityKind::*;
     match kind {
         // The web app words the transient kinds.
-        Outbid | LeadRestored | AuctionSoon | AuctionStarted | AuctionWon | LotDue | SellerLive => Text("", ""),
+        Outbid | LeadRestored | AuctionSoon | AuctionStarted | AuctionWon | SellerLive => Text("", ""),
         ShowScheduled => Text("A seller you follow scheduled a show", "팔로우한 판매자의 라이브가 예정되었습니다"),
         ShowRescheduled => Text("A show you saved was rescheduled", "저장한 라이브의 일정이 변경되었습니다"),
         ShowCanceled => Text("A show you saved was canceled", "저장한 라이브가 취소되었습니다"),
@@ -123,6 +123,10 @@ pub(super) fn heading(kind: ActivityKind) -> Text {
         IdentityVerified => Text("Your seller details are verified", "판매자 정보가 확인되었습니다"),
         IdentityRejected => Text("Your seller details were not accepted", "판매자 정보가 반려되었습니다"),
         ApplicationRejected => Text("You are not approved to sell", "판매가 승인되지 않았습니다"),
+        LotDue => Text("Reminder: a lot is coming up", "알림 신청한 상품의 차례가 되었습니다"),
+        LotLost => Text("Your bid did not win", "낙찰되지 않았습니다"),
+        ReserveNotMet => Text("Not sold: the reserve was not met", "최저 낙찰가에 미치지 못해 유찰되었습니다"),
+        LotCanceled => Text("A lot you bid on was canceled", "입찰한 경매가 취소되었습니다"),
     }
 }
 
@@ -131,7 +135,7 @@ pub(super) fn heading(kind: ActivityKind) -> Text {
 pub(super) fn advice(kind: ActivityKind) -> Text {
     use ActivityKind::*;
     match kind {
-        Outbid | LeadRestored | AuctionSoon | AuctionStarted | AuctionWon | LotDue | SellerLive => Text("", ""),
+        Outbid | LeadRestored | AuctionSoon | AuctionStarted | AuctionWon | SellerLive => Text("", ""),
         ShowScheduled => Text("Save it to be told when it starts.", "라이브를 저장하면 시작할 때 알려 드립니다."),
         ShowRescheduled => Text("If it is in your calendar, update it there.", "캘린더에 추가했다면 일정을 수정해 주세요."),
         ShowCanceled => Text("Follow the seller to hear of the next one.", "판매자를 팔로우하면 다음 라이브를 알려 드립니다."),
@@ -193,6 +197,8 @@ pub(super) fn advice(kind: ActivityKind) -> Text {
         IdentityVerified => Text("They apply to the lots that you start from now on.", "지금부터 시작하는 경매에 적용됩니다."),
         IdentityRejected => Text("You can read the decision, and correct your details.", "반려 사유를 확인하고 정보를 수정해 주세요."),
         ApplicationRejected => Text("You can read the decision, and apply again.", "결과를 확인하고 다시 신청할 수 있습니다."),
+        LotDue => Text("Join now to bid.", "지금 입장해 입찰해 보세요."),
+        LotLost | ReserveNotMet | LotCanceled => Text("You owe nothing for this lot.", "이 상품에 대해 결제할 금액은 없습니다."),
     }
 }
 
@@ -207,7 +213,7 @@ pub(super) fn button(kind: ActivityKind) -> Text {
         PaymentDue => Text("Pay now", "결제하기"),
         Offered => Text("View offer", "제안 보기"),
         PaymentDeclined => Text("Pay now", "결제하기"),
-        PreBidDiscarded => Text("View lot", "상품 보기"),
+        PreBidDiscarded | LotDue | LotLost | ReserveNotMet | LotCanceled => Text("View lot", "상품 보기"),
         PayoutAccountNeeded => Text("Set up payouts", "정산 계좌 등록"),
         BankAccountChanged => Text("View bank account", "정산 계좌 보기"),
         PayoutReturned => Text("View balance", "잔액 보기"),

@@ -72,6 +72,10 @@ const STYLES: Record<ActivityKind, ActivityStyle> = {
   identity_rejected: { Icon: Close, tone: 'bad' },
   application_approved: { Icon: Check, tone: 'good' },
   application_rejected: { Icon: Close },
+  lot_due: { Icon: Bell },
+  lot_lost: { Icon: Tag },
+  reserve_not_met: { Icon: Tag },
+  lot_canceled: { Icon: Close },
 };
 
 /** These matter only for minutes, so they are banners that the inbox does not keep. */
