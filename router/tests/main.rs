@@ -11,4 +11,5 @@ mod growth;
 mod http;
 mod http_semantics;
 mod overload;
+mod preconditions;
 mod proxies;

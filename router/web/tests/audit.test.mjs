@@ -29,7 +29,7 @@ async function signedIn(name, device) {
 test('the log shows decisions in Korean, with names, on a phone', { timeout: 120_000 }, async () => {
   const [{ page, send, errors, context }, ann] = [await signedIn('olga', PHONE), await signedIn('ann')];
   await ann.send('PUT', 'me', { name: 'Ann Lee' });
-  const lot = { title: 'Moon jar', currency: 'KRW', start_price: 1000, duration_ms: 600_000 };
+  const lot = { title: 'Moon jar', currency: 'KRW', start_price: 1000, increments: [[0, 100]], duration_ms: 600_000 };
   const { id } = await ann.send('POST', 'auctions', lot);
   await ann.send('POST', `auctions/${id}/start`, {});
   await send('POST', `auctions/${id}/extend`, { ms: 120_000 });
@@ -37,11 +37,12 @@ test('the log shows decisions in Korean, with names, on a phone', { timeout: 120
   const settings = { currencies: [], categories: [], selling: 'open' };
   await send('PUT', 'admin/site', { ...settings, name: 'Kiln', commission_bps: 750 });
 
-  for (const [path, name] of [
-    ['/staff?tab=audit', 'staff'],
-    ['/cluster?tab=audit', 'cluster'],
+  for (const [path, tab] of [
+    ['/staff', '[data-list=audit]'],
+    ['/cluster', '[data-tab=audit]'],
   ]) {
     await page.goto(base() + path);
+    await page.click(tab);
     for (const text of [
       '이름: Rushroom → Kiln',
       '판매 수수료: 없음 → 7.5%',
@@ -55,7 +56,7 @@ test('the log shows decisions in Korean, with names, on a phone', { timeout: 120
     }
     assert.ok(!(await page.innerText('main')).includes(ann.id), `${path} shows an id`);
     await b.fits(page);
-    await b.shot(page, `audit-${name}-ko-375`, { fullPage: true });
+    await b.shot(page, `audit-${path.slice(1)}-ko-375`, { fullPage: true });
   }
   assert.deepEqual(errors, []);
   await Promise.all([context.close(), ann.context.close()]);

@@ -32,12 +32,13 @@ pub fn normalize(typed: &BankDetails) -> Result<BankDetails> {
     } else if BANKS.iter().all(|bank| bank.code != bank_code) {
         return Err(Error::invalid("bank_code", "is not the code of a supported bank"));
     } else if !(7..=16).contains(&number.len()) || !number.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(Error::invalid("number", "must have 7 to 16 digits"));
+        return Err(Error::invalid("number", "must have 7 to 16 digits").outside(number.len() as u64, 7..=16));
     }
     let holder = typed.holder.trim().to_owned();
     if holder.chars().count() > MAX_HOLDER_CHARS || holder.contains(char::is_control) || letters(&holder).is_empty() {
         let why = format!("must be a name on one line, of at most {MAX_HOLDER_CHARS} characters");
-        return Err(Error::invalid("holder", why));
+        let length = holder.chars().count() as u64;
+        return Err(Error::invalid("holder", why).outside(length, 1..=MAX_HOLDER_CHARS as u64));
     }
     if let Some(refused) = holder.chars().find(|c| !is_name_char(*c)) {
         let code = u32::from(refused);

@@ -8,7 +8,7 @@ use crate::{
 };
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     inbox::ActivityKind,
     ports::Consistency,
     registry::Registry,
@@ -16,6 +16,7 @@ use commerce_core::{
 };
 use commerce_types::{
     error::{Error, Result},
+    etag::{Etag, Precondition},
     identity::{IdentityRules, SellerIdentity},
 };
 use serde::{Deserialize, Serialize};
@@ -36,15 +37,21 @@ async fn latest_rules(cx: &Context) -> Result<IdentityRules> {
 /// Validates an identity, and stores it as a new revision unless it equals the newest.
 #[erased::boxed]
 pub async fn submit(cx: &Context, seller: &Id, identity: SellerIdentity) -> Result<()> {
+    submit_if(cx, seller, identity, &Precondition::default()).await
+}
+
+/// Like [`submit`], unless the identity has changed since it was read.
+#[erased::boxed]
+pub async fn submit_if(cx: &Context, seller: &Id, identity: SellerIdentity, precondition: &Precondition) -> Result<()> {
     let rules = latest_rules(cx).await?;
     validate::seller(&identity, &rules, cx.now_ms())?;
     let seller = seller.clone();
-    cx.call(&SubmitIdentity {
+    let operation = SubmitIdentity {
         seller,
         identity,
         rules,
-    })
-    .await
+    };
+    cx.call_if(&operation, precondition).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,6 +102,13 @@ impl Operation for SubmitIdentity {
     }
 }
 
+#[erased::boxed]
+impl Conditional for SubmitIdentity {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(tx.get::<IdentityStatus>("").await?.unwrap_or_default().etag())
+    }
+}
+
 /// A decision on the revision that staff have seen.
 #[derive(Serialize, Deserialize)]
 pub struct Decision {
@@ -109,14 +123,20 @@ pub struct Decision {
 /// Records a decision, and tells the seller.
 #[erased::boxed]
 pub async fn decide(cx: &Context, seller: &Id, decision: Decision) -> Result<()> {
+    decide_if(cx, seller, decision, &Precondition::default()).await
+}
+
+/// Like [`decide`], unless the identity has changed or was decided on since it was read.
+#[erased::boxed]
+pub async fn decide_if(cx: &Context, seller: &Id, decision: Decision, precondition: &Precondition) -> Result<()> {
     let rules = latest_rules(cx).await?;
     let seller = seller.clone();
-    cx.call(&DecideIdentity {
+    let operation = DecideIdentity {
         seller,
         decision,
         rules,
-    })
-    .await
+    };
+    cx.call_if(&operation, precondition).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -151,5 +171,12 @@ impl Operation for DecideIdentity {
         queue::save_status(tx, &status).await?;
         update_deadline(tx, &self.rules).await?;
         notify(tx, notice)
+    }
+}
+
+#[erased::boxed]
+impl Conditional for DecideIdentity {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(tx.get::<IdentityStatus>("").await?.unwrap_or_default().etag())
     }
 }

@@ -3,6 +3,7 @@
 use commerce_core::records::{Erasure, Export, RecordKind, Retention};
 use commerce_types::{
     error::{Error, Result},
+    etag::Etag,
     identity::{IdentityField, IdentityRules, IdentityTerms, SellerKind},
 };
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,12 @@ pub(crate) fn revision_name(revision: u64) -> String {
 }
 
 impl IdentityStatus {
+    /// The tag of the revisions and of the staff's decisions on them.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(&(&self.latest, &self.verified, &self.note))
+    }
+
     /// The revision that a new lot gets. A private seller who declares as a trader is one at once, because buyers' rights
     /// must not wait for staff.
     #[must_use]

@@ -49,7 +49,7 @@ pub fn seller(identity: &SellerIdentity, rules: &IdentityRules, now_ms: u64) -> 
         if identity.kind == SellerKind::Private && TRADER_FIELDS.contains(&field) {
             ensure(text.is_empty(), name, "is only for traders")?;
         } else if rules.fields_of(identity.kind).contains(&field) {
-            ensure(!text.is_empty(), name, "is required")?;
+            ensure(!text.is_empty(), name, "is required").map_err(|error| error.at_least(1))?;
         }
     }
     if !identity.tax_number.is_empty() || !identity.tax_country.is_empty() {

@@ -15,7 +15,7 @@ use super::{
 };
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     guest_owner::check_impartial,
     ports::Consistency,
     registry::Registry,
@@ -24,6 +24,7 @@ use commerce_core::{
 use commerce_types::{
     cards::ChargeSource,
     error::{Cause, Error, Result},
+    etag::{Etag, Precondition},
 };
 use futures_util::future::try_join_all;
 use order_model as model;
@@ -101,6 +102,41 @@ impl Operation for ReadOrder {
     }
 }
 
+/// The tag of what a decision on a lot rests on: its state, refunds, return, address and shipment.
+#[must_use]
+pub fn order_etag(view: &OrderView) -> Etag {
+    let line = &view.order.lines[view.line];
+    let parcel = view.order.parcel_of(view.line);
+    let withdrawal = line.withdrawal.as_ref();
+    Etag::of(&(
+        (
+            line.offer,
+            line.state(),
+            line.undisputed_state(),
+            line.refunded(),
+            line.refund_offer,
+        ),
+        withdrawal.map(|withdrawal| (withdrawal.stage, &withdrawal.tracking_number)),
+        parcel.map(|parcel| (&parcel.address, &parcel.carrier, &parcel.tracking_number)),
+    ))
+}
+
+/// Runs an operation on an order. A caller with a tag has read the order, which therefore needs no handover.
+pub(crate) async fn call_if<T, O>(
+    cx: &Context,
+    access: &Access,
+    operation: &O,
+    precondition: &Precondition,
+) -> Result<T>
+where
+    O: Conditional<Output = Option<T>>,
+{
+    if !precondition.is_set() {
+        return access.call(cx, operation).await;
+    }
+    cx.call_if(operation, precondition).await?.ok_or(Error::NotSold)
+}
+
 /// Applies an action in one commit, and then makes the provider calls that follow from it. If one of those fails, the
 /// error is transient, the action stands, and a job repeats the call. A card processor's transfers are left to the job.
 ///
@@ -113,6 +149,19 @@ pub async fn act(
     action: Action,
     key: Option<&str>,
 ) -> Result<OrderView> {
+    act_if(cx, target, caller, action, key, &Precondition::default()).await
+}
+
+/// Like [`act`], unless the order has changed since it was read.
+#[erased::boxed]
+pub async fn act_if(
+    cx: &Context,
+    target: &OrderRef,
+    caller: &Caller,
+    action: Action,
+    key: Option<&str>,
+    precondition: &Precondition,
+) -> Result<OrderView> {
     let is_payment = action.name() == ActionName::Pay;
     let request = format!("{} {} {:?}", caller.id, target.auction, action.name());
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
@@ -123,14 +172,14 @@ pub async fn act(
         request_id: commerce_types::ids::short_hash(&format!("{request} {key}"), 8),
     };
     Box::pin(operation.close_partial_pages(cx)).await?;
-    let mut view = match operation.call(cx).await {
+    let mut view = match operation.call(cx, precondition).await {
         Err(Error::PaymentPageOpen) => {
             let mut view = read(cx, target, caller).await?;
             let name = operation.action.name();
             for payment in view.order.blocking_charges(view.line, view.actor.role, name) {
                 provider::close_page(cx, &mut view.order, payment).await?;
             }
-            operation.call(cx).await?
+            operation.call(cx, precondition).await?
         }
         view => view?,
     };
@@ -202,8 +251,8 @@ impl ApplyAction {
     }
 
     /// Runs the operation. A checkout may name lots that have just closed, and are not in the order yet.
-    async fn call(&self, cx: &Context) -> Result<OrderView> {
-        let lots = match (self.access.call(cx, self).await, &self.action) {
+    async fn call(&self, cx: &Context, precondition: &Precondition) -> Result<OrderView> {
+        let lots = match (call_if(cx, &self.access, self, precondition).await, &self.action) {
             (Err(Error::Invalid { field, .. }), Action::Checkout { lots, .. }) if field == "lots" => lots,
             (result, _) => return result,
         };
@@ -218,7 +267,7 @@ impl ApplyAction {
                 break;
             }
         }
-        self.access.call(cx, self).await
+        call_if(cx, &self.access, self, precondition).await
     }
 
     /// The offer that this request has already changed. If the request names none, the lot may have a newer one by now.
@@ -306,6 +355,13 @@ fn authorize(access: &Access, view: &OrderView, action: &Action) -> Result<Role>
         return access.cashier_role(&view.sale);
     }
     Ok(view.actor.role)
+}
+
+#[erased::boxed]
+impl Conditional for ApplyAction {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(self.access.view(tx).await?.as_ref().map_or_else(Etag::none, order_etag))
+    }
 }
 
 #[erased::boxed]

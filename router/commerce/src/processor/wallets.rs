@@ -7,7 +7,7 @@ use super::{DAY_MS, QUEUE, REFRESH_TIMEOUT, cleanup, next_poll_ms, require_saved
 use auction::Id;
 use commerce_core::{
     bidders,
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
     registry::Registry,
     wallet::{CardProvider, PendingSetup, Wallet, WalletChange},
@@ -16,6 +16,7 @@ use commerce_types::{
     address::Address,
     cards::{CardSetup, SavedCard},
     error::Result,
+    etag::{Etag, Precondition},
 };
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -29,15 +30,37 @@ pub(super) fn register(registry: &mut Registry) {
 }
 
 async fn change(cx: &Context, user: &Id, change: WalletChange) -> Result<Wallet> {
+    change_if(cx, user, change, &Precondition::default()).await
+}
+
+async fn change_if(cx: &Context, user: &Id, change: WalletChange, precondition: &Precondition) -> Result<Wallet> {
     let user = user.clone();
     let provider = CardProvider::configured(cx);
-    Ok(cx.call(&ChangeWallet { user, change, provider }).await?.usable(cx))
+    let operation = ChangeWallet { user, change, provider };
+    Ok(cx.call_if(&operation, precondition).await?.usable(cx))
+}
+
+/// The tag of a wallet's address.
+#[must_use]
+pub fn address_etag(wallet: &Wallet) -> Etag {
+    wallet.address.as_ref().map_or_else(Etag::none, Etag::of)
 }
 
 /// Saves an address, or removes it. Orders that were checked out keep theirs.
 #[erased::boxed]
 pub async fn set_address(cx: &Context, user: &Id, address: Option<Address>) -> Result<Wallet> {
     change(cx, user, WalletChange::SetAddress(address)).await
+}
+
+/// Like [`set_address`], unless the address has changed since it was read.
+#[erased::boxed]
+pub async fn set_address_if(
+    cx: &Context,
+    user: &Id,
+    address: Option<Address>,
+    precondition: &Precondition,
+) -> Result<Wallet> {
+    change_if(cx, user, WalletChange::SetAddress(address), precondition).await
 }
 
 /// Removes the card, and supersedes all unfinished setups. A charge that has started still uses the card.
@@ -105,6 +128,15 @@ struct ChangeWallet {
     /// The processor of the ids in `change`.
     #[serde(default, skip_serializing_if = "CardProvider::is_default")]
     provider: CardProvider,
+}
+
+#[erased::boxed]
+impl Conditional for ChangeWallet {
+    const IS_REPLACEMENT: bool = true;
+
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(address_etag(&tx.get::<Wallet>("").await?.unwrap_or_default()))
+    }
 }
 
 #[erased::boxed]

@@ -34,7 +34,8 @@ impl NamePolicy {
             let problem = Problem::reason(Reason::Invalid).with_field("name", cause);
             match cause {
                 TextError::TooLong(limit) => problem.with_limit(limit),
-                TextError::Empty | TextError::Control => problem,
+                TextError::Empty => problem.with_minimum(1),
+                TextError::Control => problem,
             }
         })?;
         if self.0.refuses_name(&BTreeSet::new(), &name) {

@@ -6,12 +6,15 @@ use axum::{
     extract::{Path, Query, State, rejection::QueryRejection},
     http::StatusCode,
 };
-use marketplace::account::{Account, AccountOp};
+use commerce::error::Cause;
+use marketplace::account::{Account, AccountOp, TEXT_MAX};
 use router_audit::PersonalData;
-use router_auth::{AuthUser, TokenUser};
+use router_auth::{AuthUser, TokenUser, User};
 use router_core::{
+    audit_text::Sentence,
     http::{
-        Json, Peer,
+        IfMatch, Json, Peer,
+        etag::{Etag, Precondition},
         problem::{EdgeCode, Problem, Problems},
     },
     sentence,
@@ -68,12 +71,20 @@ pub(crate) struct AccountBody {
     /// Creation time, in Unix milliseconds.
     since_ms: u64,
     roles: Vec<&'static str>,
+    /// The roles that the nodes' configuration grants besides `roles`, and that no request can remove. Only in the
+    /// staff's view.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    configured_roles: Vec<&'static str>,
     sessions: Vec<SessionRow>,
     /// Additional linked identities.
     identities: Vec<IdentityBody>,
     /// The reason for the ban, if the account is banned.
     #[serde(skip_serializing_if = "Option::is_none")]
     blocked: Option<String>,
+    /// Send it as `If-Match` with a change of the name, the handle, the roles or the ban, to get 412 if any of them has
+    /// changed since.
+    etag: String,
 }
 
 /// A login session.
@@ -104,11 +115,27 @@ impl From<&Account> for AccountBody {
             subject: account.subject.clone(),
             since_ms: account.created_ms,
             roles: router_auth::roles(account.rights),
+            configured_roles: Vec::new(),
             sessions: account.sessions.iter().map(session).collect(),
             identities: IdentityBody::all(account),
             blocked: account.ban_reason.clone(),
+            etag: etag_of(account).into(),
         }
     }
+}
+
+impl AccountBody {
+    fn for_staff(state: &AccountsState, account: &Account) -> AccountBody {
+        let is_configured = state.options.operators.contains(&account.id);
+        AccountBody {
+            configured_roles: if is_configured { vec!["operator"] } else { Vec::new() },
+            ..AccountBody::from(account)
+        }
+    }
+}
+
+pub(crate) fn etag_of(account: &Account) -> Etag {
+    Etag::of(&(&account.name, &account.handle, account.rights.0, &account.ban_reason))
 }
 
 /// Get the caller's account.
@@ -142,13 +169,21 @@ pub(crate) struct RenameRequest {
 /// `banned_name`. A new account starts with its name at the provider, or with a generated one if that is empty or has a
 /// banned word.
 #[utoipa::path(put, path = "/api/v1/me", tag = "me", request_body = RenameRequest,
-    responses((status = 200, body = AccountBody), Problems<401, 403, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = AccountBody), Problems<401, 403, 412, 422>))]
 pub(crate) async fn change(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(command): Json<RenameRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     let name = state.name_policy.chosen(&command.name)?.into_string();
+    if precondition.is_set() {
+        let before = state.accounts.own_command(&user, AccountOp::Read).await?;
+        if before.name != name {
+            precondition.check(&etag_of(&before))?;
+        }
+    }
     let account = state.accounts.own_command(&user, AccountOp::Rename { name }).await?;
     state.accounts.cache_name(&user.id, Some(account.name.clone()));
     user_directory::update(&state.social, &account, None).await;
@@ -242,7 +277,7 @@ pub(crate) async fn get_any(
         let owner = vec![id.to_string()];
         state.audit.record_read(&user, PersonalData::Account, owner).await?;
     }
-    Ok(axum::Json(AccountBody::from(&*account)))
+    Ok(axum::Json(AccountBody::for_staff(&state, &account)))
 }
 
 /// An operator's change to an account.
@@ -257,14 +292,68 @@ pub(crate) struct AdministerRequest {
     blocked: Option<String>,
 }
 
-/// Set an account's roles or ban it. For operators. Recorded in the audit log.
+impl AdministerRequest {
+    fn rights(&self) -> Result<Option<Rights>, Problem> {
+        let why = "bidder, seller, moderator, auditor, operator";
+        let unknown = || Problem::reason(Reason::Invalid).with_field("roles", why);
+        let rights = self
+            .roles
+            .as_ref()
+            .map(|roles| router_auth::rights(roles).ok_or_else(unknown));
+        rights.transpose()
+    }
+
+    fn ban_reason(&self) -> Option<&str> {
+        self.blocked.as_deref().filter(|reason| !reason.is_empty())
+    }
+
+    /// An operator who banned themselves could not undo it, and may be the site's only one.
+    fn check_ban(&self, operator: &User, target: &Id) -> Result<(), Problem> {
+        let Some(reason) = self.ban_reason() else { return Ok(()) };
+        if operator.token_creator().unwrap_or(&operator.id) == target {
+            let problem = Problem::reason(Reason::Invalid).with_field("blocked", "you cannot ban yourself");
+            return Err(problem.with_cause(Cause::OwnAccount));
+        }
+        if reason.len() > TEXT_MAX {
+            let fitting = reason[..reason.floor_char_boundary(TEXT_MAX)].chars().count();
+            let problem = Problem::edge(EdgeCode::TooLarge).with_field("blocked", format!("at most {TEXT_MAX} bytes"));
+            return Err(problem.with_limit(fitting));
+        }
+        Ok(())
+    }
+
+    fn check_precondition(&self, precondition: &Precondition, account: &Account) -> Result<(), Problem> {
+        let keeps_rights = self
+            .rights()?
+            .is_none_or(|rights| rights.and(Rights::MEMBER) == account.rights);
+        let keeps_ban = self.blocked.is_none() || self.ban_reason() == account.ban_reason.as_deref();
+        if keeps_rights && keeps_ban {
+            return Ok(());
+        }
+        Ok(precondition.check(&etag_of(account))?)
+    }
+}
+
+fn describe_roles(account: &Account, rights: Rights) -> Sentence {
+    let names = |rights| match router_auth::roles(rights) {
+        roles if roles.is_empty() => "none".to_owned(),
+        roles => roles.join(", "),
+    };
+    let what = sentence!("Set the roles of user {} to {}", account.id, names(rights));
+    what.with("previous_roles", names(account.rights))
+}
+
+/// Set an account's roles or ban it. For operators, who cannot ban themselves. Recorded in the audit log.
+///
+/// A ban ends the user's sessions and shows, and cancels their open auctions and unpaid sales. The user sees its reason.
 #[utoipa::path(put, path = "/api/v1/admin/users/{id}", tag = "me",
-    params(("id" = String, Path)), request_body = AdministerRequest,
-    responses((status = 200, body = AccountBody), Problems<401, 403, 404, 422>))]
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)), request_body = AdministerRequest,
+    responses((status = 200, body = AccountBody), Problems<401, 403, 404, 412, 422>))]
 pub(crate) async fn administer(
     State(state): State<Arc<AccountsState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<AdministerRequest>,
 ) -> Result<axum::Json<AccountBody>, Problem> {
     state.limits.check_command(&user)?;
@@ -275,15 +364,16 @@ pub(crate) async fn administer(
     // The body may have been held back until after a demotion, in order to undo it.
     state.authorizer.recheck(&user).await?;
     let mut account = state.accounts.command(&target_id, AccountOp::Read).await?;
+    request.check_ban(&user, &target_id)?;
+    request.check_precondition(&precondition, &account)?;
     let mut commands = Vec::new();
-    if let Some(roles) = &request.roles {
-        let why = "bidder, seller, moderator, auditor, operator";
-        let unknown = || Problem::reason(Reason::Invalid).with_field("roles", why);
-        let rights = router_auth::rights(roles).ok_or_else(unknown)?;
-        let names = router_auth::roles(rights).join(", ");
-        let names = if names.is_empty() { "none" } else { &names };
-        let what = sentence!("Set the roles of user {} to {}", target_id, names);
-        commands.push((AccountOp::SetRights { rights }, what, None));
+    if let Some(rights) = request.rights()? {
+        let expected = account.rights;
+        let command = match precondition.is_set() && state.commerce.has_release_formats() {
+            true => AccountOp::ReplaceRights { expected, rights },
+            false => AccountOp::SetRights { rights },
+        };
+        commands.push((command, describe_roles(&account, rights), None));
     }
     let blocked = request.blocked.as_ref().map(|reason| !reason.is_empty());
     if let Some(reason) = request.blocked {
@@ -307,17 +397,18 @@ pub(crate) async fn administer(
     if let Some(blocked) = blocked {
         router_auctions::bidders::set_banned_everywhere(&state.auctions, &user, &target_id, blocked).await?;
     }
-    Ok(axum::Json(AccountBody::from(&*account)))
+    Ok(axum::Json(AccountBody::for_staff(&state, &account)))
 }
 
 /// What an operator's command must revoke, because it does not read the account.
 fn revoked_by(command: &AccountOp, held: Rights) -> Option<Reach> {
-    match command {
-        AccountOp::Ban { reason: Some(_) } => Some(Reach::TokensAndStreams),
-        AccountOp::SetRights { rights } if held.has(Rights::SELLER) && !rights.has(Rights::SELLER) => {
-            Some(Reach::TokensAndStreams)
-        }
-        AccountOp::SetRights { rights } if !rights.and(Rights::MEMBER).has(held) => Some(Reach::Tokens),
-        _ => None,
+    let rights = match command {
+        AccountOp::Ban { reason: Some(_) } => return Some(Reach::TokensAndStreams),
+        AccountOp::SetRights { rights } | AccountOp::ReplaceRights { rights, .. } => rights,
+        _ => return None,
+    };
+    if held.has(Rights::SELLER) && !rights.has(Rights::SELLER) {
+        return Some(Reach::TokensAndStreams);
     }
+    (!rights.and(Rights::MEMBER).has(held)).then_some(Reach::Tokens)
 }

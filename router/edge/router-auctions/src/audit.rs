@@ -13,13 +13,17 @@ pub(crate) async fn begin(
     auction: &AuctionId,
     action: &Action,
 ) -> Result<AuditedAction, Problem> {
-    let (verb, why) = match action {
-        Action::Pause { .. } => ("Paused", None),
-        Action::Resume => ("Resumed", None),
-        Action::Extend { .. } => ("Extended", None),
-        Action::Cancel { reason } => ("Canceled", Some(reason.as_str())),
-        Action::RemoveBids { .. } => ("Removed the leading bidder's bids from", None),
-        Action::Delete { .. } => ("Deleted", None),
+    let (what, why) = match action {
+        Action::Pause { for_ms: None } => (sentence!("Paused auction {}", auction), None),
+        Action::Pause { for_ms: Some(ms) } => (sentence!("Paused auction {}", auction).with("duration_ms", ms), None),
+        Action::Resume => (sentence!("Resumed auction {}", auction), None),
+        Action::Extend { ms } => (sentence!("Extended auction {}", auction).with("duration_ms", ms), None),
+        Action::Cancel { reason } => (sentence!("Canceled auction {}", auction), Some(reason.as_str())),
+        Action::RemoveBids { .. } => (
+            sentence!("Removed the leading bidder's bids from auction {}", auction),
+            None,
+        ),
+        Action::Delete { .. } => (sentence!("Deleted auction {}", auction), None),
         _ => return Ok(AuditedAction::default()),
     };
     if !user.rights.has(Rights::OPERATOR) {
@@ -29,8 +33,5 @@ pub(crate) async fn begin(
     if view.is_ok_and(|view| view.definition.seller == user.id) {
         return Ok(AuditedAction::default());
     }
-    state
-        .audit
-        .begin(user, sentence!("{} auction {}", verb, auction), why)
-        .await
+    state.audit.begin(user, what, why).await
 }

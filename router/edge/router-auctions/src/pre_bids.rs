@@ -235,7 +235,10 @@ async fn submit(
 fn rejection(verdict: &Verdict) -> Problem {
     let plain = Problem::from(verdict);
     let mut problem = match verdict.outcome {
-        Err(Reason::Low) => plain.with_field("amount", format!("must be at least {}", verdict.min_next_bid)),
+        Err(Reason::Low) => Problem {
+            minimum: Some(Box::new(verdict.min_next_bid)),
+            ..plain.with_field("amount", format!("must be at least {}", verdict.min_next_bid))
+        },
         Err(Reason::TooBig) => plain.with_field("amount", "must be below the buy-now price"),
         Err(Reason::Stale) => plain.with_field("version", "the seller has edited the auction; read it again"),
         Err(Reason::WrongPhase) => plain.with_detail("the auction has opened; place a bid instead"),

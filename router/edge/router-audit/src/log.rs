@@ -34,14 +34,22 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// An action that may start, because its entry is durable. The default stands for one that needs no entry.
 #[derive(Default)]
 #[must_use = "without `finish`, the entry says that the outcome is unknown"]
-pub struct AuditedAction(Option<Box<(AuditLog, AuditEntry)>>);
+pub struct AuditedAction(Option<Box<(AuditLog, AuditEntry, Sentence)>>);
 
 impl AuditedAction {
+    /// Adds the details that only the action's result tells. [`AuditedAction::finish`] records them.
+    pub fn amend(&mut self, add_details: impl FnOnce(Sentence) -> Sentence) {
+        if let Some((_, entry, what)) = self.0.as_deref_mut() {
+            *what = add_details(what.clone());
+            entry.record.what = what.to_string();
+        }
+    }
+
     /// Records the action's outcome and passes its result on. A failed write is retried in the background.
     pub async fn finish<T, E: Into<Problem>>(self, result: Result<T, E>) -> Result<T, Problem> {
         let result: Result<T, Problem> = result.map_err(Into::into);
         if let Some(begun) = self.0 {
-            let (log, entry) = *begun;
+            let (log, entry, _) = *begun;
             let suffix = match &result {
                 Ok(_) => "",
                 Err(problem) if problem.status < 500 => REFUSED,
@@ -123,7 +131,7 @@ impl AuditLog {
         let entry = self.entry(AuditKind::Action, who, &what, why);
         let written = self.0.store.append(&entry.clone().with_suffix(OUTCOME_UNKNOWN)).await;
         written.map_err(|_| unavailable(ACTION_REFUSED))?;
-        Ok(AuditedAction(Some(Box::new((self.clone(), entry)))))
+        Ok(AuditedAction(Some(Box::new((self.clone(), entry, what)))))
     }
 
     /// Like [`AuditLog::begin_as`], for an action whose outcome is not recorded, such as a download.

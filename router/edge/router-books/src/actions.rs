@@ -2,6 +2,7 @@
 
 use crate::{
     balance::{self, SellerBalance},
+    pending_credits,
     state::BooksState,
 };
 use auction::{Currency, Id};
@@ -17,7 +18,7 @@ use router_auth::AuthUser;
 use router_core::{
     audit_text::Sentence,
     http::{
-        IdempotencyKey, Json,
+        IdempotencyKey, IfMatch, Json,
         problem::{Problem, Problems},
         text::{invalid, text_line},
     },
@@ -90,7 +91,7 @@ impl BalanceAction {
 
     fn payment(&self, change: fn(Currency, u64) -> BalanceChange) -> Result<BalanceChange, Problem> {
         let (currency, amount) = self.money()?;
-        let amount = u64::try_from(amount).map_err(|_| invalid("amount", "must be above 0"))?;
+        let amount = u64::try_from(amount).map_err(|_| invalid("amount", "must be above 0").with_minimum(1))?;
         Ok(change(currency, amount))
     }
 
@@ -162,12 +163,13 @@ async fn check_currency(state: &BooksState, seller: &Id, code: &str) -> Result<(
 /// A balance remembers the keys of its last 64 actions, and the same key with another change fails with 422. API tokens
 /// cannot take these actions.
 #[utoipa::path(post, path = "/api/v1/admin/users/{id}/balance/actions", tag = "balances", request_body = BalanceAction,
-    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = SellerBalance), Problems<401, 403, 404, 422, 503>))]
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SellerBalance), Problems<401, 403, 404, 412, 422, 503>))]
 pub(crate) async fn act(
     State(state): State<Arc<BooksState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     IdempotencyKey(key): IdempotencyKey,
     Json(request): Json<BalanceAction>,
 ) -> Result<axum::Json<SellerBalance>, Problem> {
@@ -191,10 +193,16 @@ pub(crate) async fn act(
         reason: reason.clone(),
         key: key.map_or_else(|| rand::random::<u128>().to_string(), |key| String::from(&key)),
     };
-    let entry = state
-        .audit
-        .begin(&user, request.describe(&seller), Some(&reason))
+    let mut what = request.describe(&seller);
+    if let Some(id) = request.credit {
+        let credits = pending_credits::read(&state.commerce, &user, &seller).await?;
+        if let Some(credit) = credits.into_iter().flatten().find(|credit| credit.id == id) {
+            what = what.with_amount(credit.amount, &credit.currency);
+        }
+    }
+    let entry = state.audit.begin(&user, what, Some(&reason)).await?;
+    entry
+        .finish(state.commerce.call_if(&operation, &precondition).await)
         .await?;
-    entry.finish(state.commerce.call(&operation).await).await?;
     Ok(axum::Json(balance::read(&state, &user, seller).await?))
 }

@@ -7,9 +7,10 @@ use crate::{
 use auction::Id;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
-    balances::{self, PayoutBlock, Wait},
+    balances::{self, PayoutBlock, PayoutStanding, Wait},
     model::Money,
     order_number,
+    staff::decisions_etag,
 };
 use router_auth::{AuthUser, User};
 use router_core::http::{
@@ -152,9 +153,14 @@ pub(crate) struct SellerBalance {
     /// The staff's credits that wait, oldest first. Only operators and auditors get it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pending_credits: Option<Vec<PendingCredit>>,
+    /// Staff send it as `If-Match` with an action, to get 412 if a colleague has taken one since.
+    etag: String,
 }
 
 pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Result<SellerBalance, Problem> {
+    // It is read first, so that the tag is never newer than the figures.
+    let standing = state.commerce.records.get::<PayoutStanding>(&seller, "").await?;
+    let standing = standing.map(|stored| stored.value).unwrap_or_default();
     let pending_credits = pending_credits::read(&state.commerce, reader, &seller).await?;
     let balance = balances::read(&state.commerce, &seller).await?;
     let currencies = balance.currencies.into_iter().map(|(currency, sums)| CurrencyBalance {
@@ -177,6 +183,7 @@ pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Resul
     let terms = balances::earning_terms(&state.commerce);
     let stuck = balance.stuck.into_iter();
     Ok(SellerBalance {
+        etag: decisions_etag(&standing).into(),
         pending_credits,
         seller: String::from(&seller),
         currencies: currencies.collect(),

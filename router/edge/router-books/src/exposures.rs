@@ -13,7 +13,7 @@ use router_auth::AuthUser;
 use router_core::{
     audit_text::Sentence,
     http::{
-        Json,
+        IfMatch, Json,
         pagination::PageQuery,
         problem::{Problem, Problems},
         query,
@@ -68,6 +68,8 @@ pub(crate) struct Exposure {
     /// The user's money that waits for a person.
     #[schema(required = false)]
     waits: Vec<WaitingAmount>,
+    /// Send it as `If-Match` with a limit, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 /// What a person must do for an amount. Later releases may add values.
@@ -132,8 +134,9 @@ impl From<StaffWait> for WaitingAmount {
 
 impl From<UserExposure> for Exposure {
     fn from(found: UserExposure) -> Exposure {
-        let figures = found.exposure;
+        let (etag, figures) = (found.etag().into(), found.exposure);
         Exposure {
+            etag,
             user: String::from(&found.key.user),
             role: match found.key.party {
                 Party::Seller => ExposureRole::Seller,
@@ -243,12 +246,13 @@ fn describe(SetLimit { key, limit, .. }: &SetLimit) -> Sentence {
 /// Set a user's exposure limit, or return to the automatic one. The charges and payouts that then fit resume. For
 /// operators, except on their own limits. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/users/{id}/exposure-limit", tag = "balances",
-    request_body = ExposureLimitInput, params(("id" = String, Path)),
-    responses((status = 200, body = Exposure), Problems<401, 403, 404, 409, 422, 503>))]
+    request_body = ExposureLimitInput, params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = Exposure), Problems<401, 403, 404, 409, 412, 422, 503>))]
 pub(crate) async fn set_limit(
     State(state): State<Arc<BooksState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<ExposureLimitInput>,
 ) -> Result<axum::Json<Exposure>, Problem> {
     if !user.rights.has(Rights::OPERATOR) {
@@ -267,7 +271,14 @@ pub(crate) async fn set_limit(
         limit: request.limit,
         by: user.id.clone(),
     };
-    let entry = state.audit.begin(&user, describe(&operation), Some(&reason)).await?;
-    let changed = entry.finish(state.commerce.call(&operation).await).await?;
+    let exposures = state.commerce.call(&ReadExposures(operation.key.user.clone())).await?;
+    let mut what = describe(&operation);
+    if let Some(before) = exposures.iter().find(|before| before.key == operation.key) {
+        let (amount, code) = (before.exposure.limit.get(), currency.as_str());
+        what = what.with("previous_limit", format!("{amount} minor units of {code}"));
+    }
+    let entry = state.audit.begin(&user, what, Some(&reason)).await?;
+    let result = state.commerce.call_if(&operation, &precondition).await;
+    let changed = entry.finish(result).await?;
     Ok(axum::Json(changed.into()))
 }

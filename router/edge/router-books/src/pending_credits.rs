@@ -11,12 +11,12 @@ use utoipa::ToSchema;
 #[derive(Serialize, ToSchema)]
 pub(crate) struct PendingCredit {
     /// The `credit` of `approve_credit` and `cancel_credit`.
-    id: u64,
+    pub(crate) id: u64,
     /// `adjust` or `debt_paid`.
     action: &'static str,
-    currency: String,
+    pub(crate) currency: String,
     /// In minor units.
-    amount: u64,
+    pub(crate) amount: u64,
     /// The operator's id.
     by: String,
     reason: String,

@@ -8,7 +8,10 @@ use commerce::{
     shipping::{MAX_PREFIX_CHARS, ShippingSettings, Zone},
 };
 use router_core::{
-    http::{problem::Problem, text::invalid},
+    http::{
+        problem::Problem,
+        text::{check_count, in_range, invalid},
+    },
     util::currency::is_iso_4217,
 };
 use serde::{Deserialize, Serialize};
@@ -62,9 +65,8 @@ impl ShippingZone {
         let refuse = |field: &str, cause: &str| invalid(&format!("{path}.{field}"), cause);
         let currency = Currency::parse(&self.currency).filter(|_| is_iso_4217(&self.currency));
         let currency = currency.ok_or_else(|| refuse("currency", "must be a current ISO 4217 code, such as USD"))?;
-        if self.fee.max(self.additional_fee) > MAX_FEE {
-            return Err(refuse("fee", &format!("at most {MAX_FEE} minor units")));
-        }
+        in_range(&format!("{path}.fee"), self.fee, 0..=MAX_FEE)?;
+        in_range(&format!("{path}.additional_fee"), self.additional_fee, 0..=MAX_FEE)?;
         if check_shipping_rate(cx, currency, self.fee, self.additional_fee).is_err() {
             return Err(refuse(
                 "fee",
@@ -96,17 +98,13 @@ impl ShippingZone {
 }
 
 fn countries(field: &str, codes: &[String]) -> Result<Vec<String>, Problem> {
-    if codes.len() > MAX_AREAS {
-        return Err(invalid(field, &format!("at most {MAX_AREAS}")));
-    }
+    check_count(field, codes.len(), MAX_AREAS)?;
     let parsed: Result<BTreeSet<String>, String> = codes.iter().map(|code| parse_country(code)).collect();
     Ok(parsed.map_err(|cause| invalid(field, &cause))?.into_iter().collect())
 }
 
 pub(crate) fn validate_zones(cx: &Context, field: &str, inputs: &[ShippingZone]) -> Result<Vec<Zone>, Problem> {
-    if inputs.len() > MAX_ZONES {
-        return Err(invalid(field, &format!("at most {MAX_ZONES} zones")));
-    }
+    check_count(field, inputs.len(), MAX_ZONES)?;
     let mut zones = Vec::new();
     let mut areas = BTreeSet::new();
     for (index, input) in inputs.iter().enumerate() {
@@ -122,10 +120,9 @@ pub(crate) fn validate_zones(cx: &Context, field: &str, inputs: &[ShippingZone])
         zones.push(zone);
     }
     if areas.len() > MAX_AREAS {
-        return Err(invalid(
-            field,
-            &format!("at most {MAX_AREAS} countries and prefixes in all"),
-        ));
+        return Err(
+            invalid(field, &format!("at most {MAX_AREAS} countries and prefixes in all")).with_limit(MAX_AREAS),
+        );
     }
     Ok(zones)
 }
@@ -142,6 +139,10 @@ pub(crate) struct SiteShipping {
     excluded_countries: Vec<String>,
     /// Added to a seller's fees, unless the seller has a zone for that area.
     surcharges: Vec<ShippingZone>,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) etag: Option<String>,
 }
 
 impl SiteShipping {
@@ -151,6 +152,7 @@ impl SiteShipping {
             home_countries: settings.home_countries.clone(),
             excluded_countries: settings.excluded_countries.clone(),
             surcharges: ShippingZone::list(&settings.surcharges),
+            etag: None,
         }
     }
 

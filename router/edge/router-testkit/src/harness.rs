@@ -301,6 +301,7 @@ pub async fn send_json(request: reqwest::RequestBuilder) -> (StatusCode, Value) 
 }
 
 /// A user with a token.
+#[derive(Clone)]
 pub struct TestUser {
     pub token: String,
     pub id: String,

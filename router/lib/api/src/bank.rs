@@ -58,6 +58,9 @@ pub struct BankAccountSettings {
     pub change_delay_ms: u64,
     /// The banks to choose from.
     pub banks: Vec<KoreanBank>,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one.
+    #[serde(default)]
+    pub etag: String,
 }
 
 /// The payouts in one currency that wait for an export.

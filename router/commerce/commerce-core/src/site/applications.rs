@@ -13,7 +13,10 @@ use crate::{
     registry::Registry,
 };
 use auction::Id;
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result},
+    etag::{Etag, Precondition},
+};
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +66,14 @@ pub struct SellerApplication {
     pub changed_ms: u64,
 }
 
+impl SellerApplication {
+    /// Its tag. A user without an application has `Etag::none`.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(self)
+    }
+}
+
 impl RecordKind for SellerApplication {
     const KIND: &'static str = "seller_application";
     const FORMAT: u32 = 1;
@@ -99,6 +110,18 @@ pub async fn of(cx: &Context, user: &Id) -> Result<Option<SellerApplication>> {
 /// Submits an application, or replaces one that is not approved.
 #[erased::boxed]
 pub async fn submit(cx: &Context, user: &Id, name: &str, message: &str) -> Result<SellerApplication> {
+    submit_if(cx, user, name, message, &Precondition::default()).await
+}
+
+/// Like [`submit`], unless the application has changed since it was read.
+#[erased::boxed]
+pub async fn submit_if(
+    cx: &Context,
+    user: &Id,
+    name: &str,
+    message: &str,
+    precondition: &Precondition,
+) -> Result<SellerApplication> {
     if refresh(cx, Consistency::Leader).await?.settings.selling == Selling::Open {
         return Err(Error::WrongState("selling on this site needs no approval".into()));
     }
@@ -112,7 +135,7 @@ pub async fn submit(cx: &Context, user: &Id, name: &str, message: &str) -> Resul
             changed_ms: before.map_or(0, |before| before.changed_ms),
         }),
     };
-    Box::pin(change(cx, user, apply)).await
+    Box::pin(change(cx, user, precondition, apply)).await
 }
 
 /// Sets the status of a user's application. A user who has not applied needs an account, whose name is `account_name`.
@@ -123,6 +146,19 @@ pub async fn decide(
     account_name: Option<&str>,
     status: ApplicationStatus,
     note: &str,
+) -> Result<SellerApplication> {
+    decide_if(cx, user, account_name, status, note, &Precondition::default()).await
+}
+
+/// Like [`decide`], unless the application has changed since it was read.
+#[erased::boxed]
+pub async fn decide_if(
+    cx: &Context,
+    user: &Id,
+    account_name: Option<&str>,
+    status: ApplicationStatus,
+    note: &str,
+    precondition: &Precondition,
 ) -> Result<SellerApplication> {
     let apply = |before: Option<&SellerApplication>| match (before, account_name) {
         (Some(before), _) => Ok(SellerApplication {
@@ -139,13 +175,14 @@ pub async fn decide(
         }),
         (None, None) => Err(Error::NotFound("no account or applicant has this id".into())),
     };
-    Box::pin(change(cx, user, apply)).await
+    Box::pin(change(cx, user, precondition, apply)).await
 }
 
 /// Changes an application and its index entry. `apply` must be idempotent, and leave `changed_ms` as it is.
 async fn change(
     cx: &Context,
     user: &Id,
+    precondition: &Precondition,
     apply: impl Fn(Option<&SellerApplication>) -> Result<SellerApplication> + Send + Sync,
 ) -> Result<SellerApplication> {
     for attempt in 0..MAX_ATTEMPTS {
@@ -155,6 +192,7 @@ async fn change(
         if before.as_ref() == Some(&after) {
             return Ok(after);
         }
+        precondition.check(&before.as_ref().map_or_else(Etag::none, SellerApplication::etag))?;
         after.changed_ms = cx.now_ms().max(after.changed_ms + 1);
         let entry = ApplicationEntry {
             user: user.clone(),

@@ -1,14 +1,16 @@
 //! An operator's edits of the site, and the records that are too large for every node's copy: the logo and the texts.
 
-use super::{Document, FeeRules, LogoRef, MarketRules, Publication, Settings, Site, partition};
+use super::{Document, FeeRules, LogoRef, MarketRules, Publication, Settings, Site, SiteSection, partition, refresh};
 use crate::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
+    ports::Consistency,
     records::{Erasure, Export, RecordKind, Retention},
     registry::Registry,
 };
 use auction::Id;
 use commerce_types::{
     error::{Error, Result},
+    etag::{Etag, Precondition},
     identity::IdentitySettings,
     returns::ReturnSettings,
     shipping::ShippingSettings,
@@ -178,6 +180,14 @@ impl Operation for EditSite {
     }
 }
 
+#[erased::boxed]
+impl Conditional for EditSite {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        let site = tx.get::<Site>("").await?.unwrap_or_default();
+        Ok(SiteSection::changed_by(&self.edit).map_or_else(Etag::none, |section| section.etag(&site)))
+    }
+}
+
 async fn replace_settings(
     tx: &mut Transaction<'_>,
     site: &mut Site,
@@ -258,11 +268,22 @@ async fn publish(
 /// Applies an edit. This node uses the result at once, and the others after their next refresh.
 #[erased::boxed]
 pub async fn edit(cx: &Context, edit: SiteEdit) -> Result<Arc<Site>> {
+    edit_if(cx, edit, &Precondition::default()).await
+}
+
+/// Like [`edit`], unless the edited section has changed since it was read.
+#[erased::boxed]
+pub async fn edit_if(cx: &Context, edit: SiteEdit, precondition: &Precondition) -> Result<Arc<Site>> {
     let operation = EditSite {
         partition: partition()?,
         edit,
     };
-    let site = Arc::new(Box::pin(cx.call(&operation)).await?);
+    let result = Box::pin(cx.call_if(&operation, precondition)).await;
+    if matches!(result, Err(Error::PreconditionFailed)) {
+        // The caller reads the site next, and this node's copy may be as old as theirs.
+        refresh(cx, Consistency::Linearizable).await?;
+    }
+    let site = Arc::new(result?);
     cx.site.store_edit(site.clone());
     Ok(site)
 }

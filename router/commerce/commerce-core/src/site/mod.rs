@@ -8,15 +8,17 @@ pub mod consents;
 mod edits;
 mod fees;
 mod market;
+mod sections;
 #[cfg(test)]
 mod tests;
 
 pub use crate::context::site::{
     AppliedPreset, Category, CurrencyFees, Document, FeeRules, Headline, LogoRef, Publication, Selling, Settings, Site,
 };
-pub use edits::{DocumentText, DocumentVersion, Logo, SiteEdit, document, edit, logo};
+pub use edits::{DocumentText, DocumentVersion, Logo, SiteEdit, document, edit, edit_if, logo};
 pub use fees::fee_rules;
 pub use market::MarketRules;
+pub use sections::SiteSection;
 
 use crate::{context::Context, ports::Consistency, registry::Registry};
 use auction::{Currency, Id, Reason};

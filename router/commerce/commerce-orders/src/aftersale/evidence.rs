@@ -13,7 +13,7 @@ use crate::{
 };
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     jobs::{Job as _, JobAttempt, JobOutcome, RunJob},
     ports::Consistency,
     registry::Registry,
@@ -22,6 +22,7 @@ use commerce_types::{
     activity::DisputeRecord,
     charges::DisputeEvidence,
     error::{Error, Result},
+    etag::{Etag, Precondition},
     payments::PaymentError,
 };
 use order_model::{LineState, Order, PaymentIndex, Role};
@@ -43,6 +44,14 @@ pub struct ChargebackCase {
     pub dispute: DisputeRecord,
     /// Empty if there is none.
     pub statement: String,
+}
+
+impl ChargebackCase {
+    /// The tag of the statement.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(&self.statement)
+    }
 }
 
 fn disputes_of(view: &OrderView) -> Vec<(SubmitEvidence, &DisputeRecord)> {
@@ -85,6 +94,7 @@ pub async fn write_statement(
     caller: &Caller,
     dispute: &str,
     text: String,
+    precondition: &Precondition,
 ) -> Result<()> {
     let view = actions::read(cx, target, caller).await?;
     if view.actor.role != Role::Seller {
@@ -93,7 +103,7 @@ pub async fn write_statement(
     let found = disputes_of(&view).into_iter().find(|(_, own)| own.id == dispute);
     let (job, _) = found.ok_or_else(|| Error::invalid("chargeback", "the order has no chargeback with this id"))?;
     let seller = view.order.seller.clone();
-    cx.call(&WriteStatement { seller, job, text }).await
+    cx.call_if(&WriteStatement { seller, job, text }, precondition).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -123,6 +133,14 @@ impl Operation for WriteStatement {
         }
         statement.text.clone_from(&self.text);
         tx.put(&self.job.key(), &statement).await
+    }
+}
+
+#[erased::boxed]
+impl Conditional for WriteStatement {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        let statement = tx.get::<SellerStatement>(&self.job.key()).await?;
+        Ok(Etag::of(&statement.unwrap_or_default().text))
     }
 }
 

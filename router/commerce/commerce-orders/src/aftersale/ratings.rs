@@ -5,6 +5,7 @@ pub use crate::related::ratings::{OrderRating, Rating, Reputation};
 
 use crate::{
     access::{Access, Caller, OrderRef, OrderView},
+    actions::call_if,
     records::sortable,
     related::{
         ratings::{MAX_RECENT, read, reputation, was_paid},
@@ -13,10 +14,13 @@ use crate::{
 };
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     registry::Registry,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result, check_range},
+    etag::{Etag, Precondition},
+};
 use order_model::{CancelReason, Line, LineState, Order, ReturnStage, Role};
 use serde::{Deserialize, Serialize};
 
@@ -104,6 +108,20 @@ pub(super) fn check_can_rate(
     Err(Error::WrongState(why.into()))
 }
 
+/// The tag of a rating.
+#[must_use]
+pub fn rating_etag(rating: &Rating) -> Etag {
+    Etag::of(&(rating.stars, &rating.comment))
+}
+
+async fn stored_etag(tx: &mut Transaction<'_>, access: &Access) -> Result<Etag> {
+    let Some(view) = access.view(tx).await? else {
+        return Ok(Etag::none());
+    };
+    let stored = read(tx, view.order.id).await?;
+    Ok(stored.published.as_ref().map_or_else(Etag::none, rating_etag))
+}
+
 /// Gives or changes an order's rating, and returns it with the seller. The caller has validated the comment.
 #[erased::boxed]
 pub async fn rate(
@@ -112,13 +130,12 @@ pub async fn rate(
     caller: &Caller,
     stars: u8,
     comment: String,
+    precondition: &Precondition,
 ) -> Result<(Id, Rating)> {
-    if !(1..=5).contains(&stars) {
-        return Err(Error::invalid("stars", "must be from 1 to 5"));
-    }
+    check_range("stars", stars.into(), 1..=5)?;
     let access = Access::new(cx, target, caller).await?;
     let operation = RateOrder { access, stars, comment };
-    let rating = operation.access.call(cx, &operation).await?;
+    let rating = call_if(cx, &operation.access, &operation, precondition).await?;
     Ok((operation.access.seller, rating))
 }
 
@@ -157,11 +174,20 @@ impl Operation for RateOrder {
     }
 }
 
+#[erased::boxed]
+impl Conditional for RateOrder {
+    const IS_REPLACEMENT: bool = true;
+
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        stored_etag(tx, &self.access).await
+    }
+}
+
 /// Removes an order's rating for good, and returns the seller. For an operator who is not a party. Idempotent.
 #[erased::boxed]
-pub async fn remove(cx: &Context, target: &OrderRef, caller: &Caller) -> Result<Id> {
+pub async fn remove(cx: &Context, target: &OrderRef, caller: &Caller, precondition: &Precondition) -> Result<Id> {
     let operation = RemoveRating(Access::new(cx, target, caller).await?);
-    operation.0.call(cx, &operation).await
+    call_if(cx, &operation.0, &operation, precondition).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -188,6 +214,15 @@ impl Operation for RemoveRating {
         stored.is_removed = true;
         write(tx, &view.order, &mut stored).await?;
         Ok(Some(view.order.seller))
+    }
+}
+
+#[erased::boxed]
+impl Conditional for RemoveRating {
+    const IS_REPLACEMENT: bool = true;
+
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        stored_etag(tx, &self.0).await
     }
 }
 

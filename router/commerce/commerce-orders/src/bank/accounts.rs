@@ -6,14 +6,17 @@ use super::{holders, ledgers, require_enabled, validate};
 use crate::{balances::is_own_account, jobs::payments::wake_seller};
 use auction::Id;
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     inbox::{self, Activity, ActivityKind, Area},
     payout_accounts::{BankAccount, BankDetails, FILES_PARTITION, PayoutAccount, TransferState},
     records::Page,
     registry::Registry,
     seller_status::SellerStatus,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result},
+    etag::{Etag, Precondition},
+};
 use order_model::ledger::Balances;
 use serde::{Deserialize, Serialize};
 
@@ -31,9 +34,26 @@ pub async fn account_of(cx: &Context, seller: &Id) -> Result<Option<BankAccount>
     Ok(stored.map(|stored| stored.value))
 }
 
+/// The tag of a seller's bank account. It uses the id, because the number could be guessed from a hash of it.
+#[must_use]
+pub fn account_etag(account: Option<&BankAccount>) -> Etag {
+    account.map_or_else(Etag::none, |account| Etag::of(&account.id))
+}
+
 /// Replaces a seller's bank account. Repeating its details changes nothing. No error reveals an account's holder.
 #[erased::boxed]
 pub async fn set_account(cx: &Context, seller: &Id, details: BankDetails) -> Result<BankAccount> {
+    set_account_if(cx, seller, details, &Precondition::default()).await
+}
+
+/// Like [`set_account`], unless the account was replaced since it was read.
+#[erased::boxed]
+pub async fn set_account_if(
+    cx: &Context,
+    seller: &Id,
+    details: BankDetails,
+    precondition: &Precondition,
+) -> Result<BankAccount> {
     require_enabled(cx)?;
     let details = validate::normalize(&details)?;
     let confirmed = holders::confirm(cx, seller, &details).await?;
@@ -42,7 +62,7 @@ pub async fn set_account(cx: &Context, seller: &Id, details: BankDetails) -> Res
         details,
         is_verified: confirmed.is_some(),
     };
-    cx.call(&set).await
+    cx.call_if(&set, precondition).await
 }
 
 #[derive(Serialize, Deserialize)]
@@ -91,6 +111,15 @@ impl Operation for SetAccount {
         };
         store_and_notify(tx, &account).await?;
         Ok(account)
+    }
+}
+
+#[erased::boxed]
+impl Conditional for SetAccount {
+    const IS_REPLACEMENT: bool = true;
+
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(account_etag(tx.get::<BankAccount>("").await?.as_ref()))
     }
 }
 

@@ -19,7 +19,7 @@ mod restores;
 mod results;
 pub(crate) mod returned;
 
-pub use accounts::{account_of, set_account};
+pub use accounts::{account_etag, account_of, set_account, set_account_if};
 pub use commerce_bank::{BANKS, Bank, MAX_TRANSFERS};
 pub use commerce_core::payout_accounts::{BankAccount, BankDetails, FILES_PARTITION, TransferStatus, WaitingTransfer};
 pub use exports::export;

@@ -16,12 +16,15 @@ use crate::{
 };
 use auction::{Id, money::MONEY_MAX};
 use commerce_core::{
-    context::{Operation, Transaction},
+    context::{Conditional, Operation, Transaction},
     guest_owner::check_not_a_party,
     records::Page,
     registry::Registry,
 };
-use commerce_types::error::{Error, Result};
+use commerce_types::{
+    error::{Error, Result, check_range},
+    etag::Etag,
+};
 use order_model::{Money, Party};
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +50,18 @@ pub struct UserExposure {
 }
 
 impl UserExposure {
+    /// The limit that staff have set, if any.
+    #[must_use]
+    pub fn staff_limit(&self) -> Option<Money> {
+        self.exposure.is_staff_limit.then_some(self.exposure.limit)
+    }
+
+    /// The tag of that limit.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(&self.staff_limit())
+    }
+
     async fn read(tx: &mut Transaction<'_>, key: ExposureKey) -> Result<UserExposure> {
         let book = key.book(tx).await?;
         let exposure = key.exposure_of(tx, &book).await?;
@@ -104,9 +119,7 @@ impl Operation for SetLimit {
         let cx = tx.context();
         let key = self.key.clone();
         check_not_a_party(cx, &self.by, std::slice::from_ref(&key.user)).await?;
-        if self.limit.is_some_and(|limit| limit > MONEY_MAX) {
-            return Err(Error::invalid("limit", format!("must be at most {MONEY_MAX}")));
-        }
+        check_range("limit", self.limit.unwrap_or(0), 0..=MONEY_MAX)?;
         if cx.balance_policy().is_none() {
             let why = "this site does not pay sellers from a balance, so it has no exposure limits";
             return Err(Error::WrongState(why.into()));
@@ -120,5 +133,14 @@ impl Operation for SetLimit {
             wake_seller(tx)?;
         }
         UserExposure::read(tx, key).await
+    }
+}
+
+#[erased::boxed]
+impl Conditional for SetLimit {
+    const IS_REPLACEMENT: bool = true;
+
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(Etag::of(&self.key.book(tx).await?.staff_limit))
     }
 }

@@ -13,13 +13,14 @@ use crate::{
 };
 use auction::{Currency, Id, money::MONEY_MAX};
 use commerce_core::{
-    context::{Operation, Transaction},
+    context::{Conditional, Operation, Transaction},
     guest_owner::check_not_a_party,
     registry::Registry,
     seller_status::SellerStatus,
 };
 use commerce_types::{
     error::{Error, Result},
+    etag::Etag,
     ids::short_hash,
 };
 use order_model::Money;
@@ -78,8 +79,10 @@ pub struct ChangeBalance {
 
 fn checked(amount: u64, most: Money, what: &str) -> Result<Money> {
     match Money::new(amount) {
-        amount if amount.is_zero() => Err(Error::invalid("amount", "must not be 0")),
-        amount if amount > most => Err(Error::invalid("amount", format!("must be at most {most}, {what}"))),
+        amount if amount.is_zero() => Err(Error::invalid("amount", "must not be 0").at_least(1)),
+        amount if amount > most => {
+            Err(Error::invalid("amount", format!("must be at most {most}, {what}")).at_most(most.get()))
+        }
         amount => Ok(amount),
     }
 }
@@ -214,6 +217,19 @@ impl Operation for ChangeBalance {
         balances::risk::note_decision(tx).await?;
         wake_seller(tx)
     }
+}
+
+#[erased::boxed]
+impl Conditional for ChangeBalance {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(decisions_etag(&PayoutStanding::read(tx).await?))
+    }
+}
+
+/// The tag of a seller's balance. It changes with each decision of the staff, and not with the seller's sales.
+#[must_use]
+pub fn decisions_etag(standing: &PayoutStanding) -> Etag {
+    Etag::of(&(&standing.hold, standing.requests.last()))
 }
 
 /// Follows a change of the seller's ban. Lifting it ends its waiver, and releases the payouts.

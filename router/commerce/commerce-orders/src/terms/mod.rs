@@ -11,7 +11,7 @@ pub(crate) mod lot_rates;
 use self::lot_rates::LotRates;
 use auction::{AuctionId, AuctionView, Currency, Id, Money, Phase};
 use commerce_core::{
-    context::{Context, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     jobs::JobVersion,
     ports::Consistency,
     records::{Erasure, Export, RecordKind, Retention},
@@ -19,6 +19,7 @@ use commerce_core::{
     site,
 };
 use commerce_types::error::Result;
+use commerce_types::etag::Etag;
 use commerce_types::returns::ReturnTerms;
 use commerce_types::shipping::{Fees, RateTable, Zone};
 use order_model::SaleTerms;
@@ -96,6 +97,17 @@ impl SellerSettings {
     pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings> {
         let stored = cx.records.get::<SellerSettings>(seller, SETTINGS_RECORD).await?;
         Ok(stored.map(|stored| stored.value).unwrap_or_default())
+    }
+
+    /// The tag of what the seller can edit.
+    #[must_use]
+    pub fn etag(&self) -> Etag {
+        Etag::of(&(
+            &self.shipping,
+            &self.payment_instructions,
+            &self.return_address,
+            &self.zones,
+        ))
     }
 
     /// Reads the settings of the seller whose partition the transaction is in.
@@ -213,6 +225,13 @@ impl Operation for ReplaceSettings {
             settings.return_address.clone_from(address);
         }
         tx.put(SETTINGS_RECORD, &settings).await
+    }
+}
+
+#[erased::boxed]
+impl Conditional for ReplaceSettings {
+    async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
+        Ok(SellerSettings::read(tx).await?.etag())
     }
 }
 

@@ -115,7 +115,7 @@ pub(crate) fn set_deadline(draft: &mut Draft<'_>, line: LineIndex, for_ms: u64) 
     }
     payment::check_not_on_hold(own)?;
     if !PAYMENT_PERIOD_MS.contains(&for_ms) {
-        return Err(Error::invalid("hours", "must be from 1 to 720"));
+        return Err(Error::invalid("hours", "must be from 1 to 720").outside(for_ms / 3_600_000, 1..=720));
     }
     own.deadline = Deadline::Expires(draft.now_ms + for_ms);
     draft.record(EventKind::DeadlineChanged, &[line]);

@@ -46,7 +46,7 @@ fn check_refundable(draft: &Draft<'_>, line: LineIndex, amount: Money) -> Result
     let left = own.total() - own.refunded();
     if amount.is_zero() || amount >= left {
         let why = format!("must be above 0 and below {left}; to return all of it, refund the lot in full");
-        return Err(Error::invalid("amount", why));
+        return Err(Error::invalid("amount", why).outside(amount.get(), 1..=left.get().saturating_sub(1)));
     }
     if order.transfers_of(line, TransferKind::Refund, |_| true).len() >= MAX_PARTIAL_REFUNDS {
         return Err(Error::Limit(format!(

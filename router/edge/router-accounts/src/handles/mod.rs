@@ -11,12 +11,12 @@
 pub(crate) mod reservation;
 
 use super::{AccountsState, profile};
-use auction::Reason;
 use axum::extract::{Path, State};
+use commerce::Error;
 use marketplace::account::{AccountOp, LinkOp};
 use router_auth::AuthUser;
 use router_core::http::{
-    Json, Peer,
+    IfMatch, Json, Peer,
     problem::{EdgeCode, Problem, Problems},
 };
 use router_site::social::user_directory;
@@ -63,15 +63,18 @@ pub(crate) struct HandleBody {
 /// The profile page is at `/u/{handle}`. A reserved handle leads nowhere. After an erasure, nobody can take the
 /// account's handles for 180 days.
 #[utoipa::path(put, path = "/api/v1/me/handle", tag = "handles", request_body = HandleRequest,
-    responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = profile::AccountBody), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn take(
     State(state): State<Arc<AccountsState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<HandleRequest>,
 ) -> Result<axum::Json<profile::AccountBody>, Problem> {
     let invalid = || {
-        Problem::reason(Reason::Invalid)
-            .with_field("handle", "must be 3 to 20 of a-z, 0-9 and _, starting with a letter")
+        let length = request.handle.as_ref().map_or(0, |handle| handle.chars().count());
+        let error = Error::invalid("handle", "must be 3 to 20 of a-z, 0-9 and _, starting with a letter");
+        Problem::from(error.outside(length as u64, 3..=20))
     };
     let requested = match &request.handle {
         Some(handle) if RESERVED.contains(&handle.as_str()) => return Err(Problem::edge(EdgeCode::HandleTaken)),
@@ -82,6 +85,7 @@ pub(crate) async fn take(
     if before.handle == requested {
         return Ok(axum::Json(profile::AccountBody::from(&*before)));
     }
+    precondition.check(&profile::etag_of(&before))?;
     if let Some(handle) = &request.handle {
         state.name_policy.chosen(handle)?;
     }

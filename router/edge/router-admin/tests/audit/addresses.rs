@@ -112,7 +112,7 @@ async fn the_response_to_an_action_counts_as_a_read() {
         audit_log(&shop.edge, "").await,
         [
             "olga: Read the address of order pot".into(),
-            "olga: Confirmed the payment of order pot".into(),
+            "olga: Confirmed the payment of order pot [amount: 4000 minor units of KRW]".into(),
             format!("{}: Read the address of order jar", seller.id),
         ]
     );
@@ -127,7 +127,7 @@ async fn only_an_operators_change_of_a_deadline_is_recorded() {
     }
     assert_eq!(
         audit_log(&shop.edge, "").await,
-        ["olga: Changed the deadline of order cup"]
+        ["olga: Changed the deadline of order cup [duration_ms: 86400000]"]
     );
 }
 

@@ -3,6 +3,7 @@
 use super::ModerationState;
 use auction::{AuctionId, Id, Reason, Rights};
 use axum::extract::{Query, State, rejection::QueryRejection};
+use commerce_types::error::Error;
 use futures_util::StreamExt;
 use marketplace::moderation::{ChatModeration, ModerationAction, ModerationCommand};
 use router_audit::AuditedAction;
@@ -27,7 +28,9 @@ const MAX_WORD_CHARS: usize = 30;
 
 /// The stored form of a word to ban.
 pub(super) fn parse_word(word: &str) -> Result<String, Problem> {
-    let invalid = || Problem::reason(Reason::Invalid).with_field("word", "2 to 30 characters, an emoji or a syllable");
+    let length = word.trim().chars().count() as u64;
+    let error = Error::invalid("word", "2 to 30 characters, an emoji or a syllable");
+    let invalid = || Problem::from(error.outside(length, 2..=MAX_WORD_CHARS as u64));
     let word = word_filter::normalize_word(word).filter(|word| word.chars().count() <= MAX_WORD_CHARS);
     word.ok_or_else(invalid)
 }

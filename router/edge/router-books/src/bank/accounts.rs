@@ -11,7 +11,7 @@ use commerce::{
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
-        Json, Peer,
+        IfMatch, Json, Peer,
         problem::{Problem, Problems},
     },
     sentence,
@@ -58,11 +58,13 @@ pub(crate) async fn of_user(
 /// A seller has five attempts and then one a minute, and an IP address has 20 a minute. PortOne is asked about at most
 /// 20 accounts a day for each seller.
 #[utoipa::path(put, path = "/api/v1/me/bank-account", tag = "balances", request_body = NewBankAccount,
-    responses((status = 200, body = BankAccountSettings), Problems<401, 403, 409, 422, 503>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = BankAccountSettings), Problems<401, 403, 409, 412, 422, 503>))]
 pub(crate) async fn put(
     State(state): State<Arc<BooksState>>,
     Peer(peer): Peer,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<NewBankAccount>,
 ) -> Result<axum::Json<BankAccountSettings>, Problem> {
     admit_payee(&state, &user).await?;
@@ -76,7 +78,7 @@ pub(crate) async fn put(
         .audit
         .begin(&user, sentence!("Set their bank account"), None)
         .await?;
-    let result = bank::set_account(&state.commerce, &user.id, details).await;
+    let result = bank::set_account_if(&state.commerce, &user.id, details, &precondition).await;
     let account = entry.finish(result).await?;
     Ok(axum::Json(settings_with(&state, Some(account))))
 }
@@ -112,6 +114,7 @@ fn settings_with(state: &BooksState, account: Option<bank::BankAccount>) -> Bank
         name_ko: bank.name_ko.into(),
     });
     BankAccountSettings {
+        etag: bank::account_etag(account.as_ref()).into(),
         enabled: state.commerce.pays_by_bank_file(),
         account: account.map(|account| BankAccount {
             masked_number: account.details.masked_number(),

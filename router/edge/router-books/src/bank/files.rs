@@ -92,8 +92,14 @@ pub(crate) async fn create(
     let currency = Currency::parse(&request.currency)
         .ok_or_else(|| invalid("currency", "must be an ISO 4217 code, such as KRW"))?;
     let what = sentence!("Exported the waiting payouts in {} to a bank file", currency.as_str());
-    let entry = state.audit.begin(&user, what, None).await?;
+    let mut entry = state.audit.begin(&user, what, None).await?;
     let result = bank::export(&state.commerce, currency, key.as_str(), &user.id).await;
+    if let Ok(bank::BankFile { summary, .. }) = &result {
+        entry.amend(|what| {
+            what.with("file", &summary.id)
+                .with_amount(summary.amount, currency.as_str())
+        });
+    }
     let file = entry.finish(result).await?;
     Ok(axum::Json(convert::masked(file)))
 }

@@ -137,6 +137,7 @@ pub(crate) async fn cancel(
     let file = bank::file(&state.commerce, &id).await?;
     refuse_own_credit(&user, &file, |_| true)?;
     let what = sentence!("Canceled bank file {}", file.summary.id);
+    let what = what.with_amount(file.summary.amount, file.summary.currency.as_str());
     let entry = state.audit.begin(&user, what, Some(&reason)).await?;
     let result = bank::cancel(&state.commerce, &id).await;
     let file = entry.finish(result).await?;

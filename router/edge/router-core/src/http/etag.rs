@@ -7,7 +7,7 @@
 //! read versions.
 
 use axum::http::{HeaderMap, HeaderName, header};
-use site_types::etag::Precondition;
+pub use site_types::etag::{Etag, Precondition};
 
 /// What Apache httpd appends to a tag when it compresses, instead of marking it as weak.
 const CODING_SUFFIXES: [&str; 2] = ["-gzip", "-br"];

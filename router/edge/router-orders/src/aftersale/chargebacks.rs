@@ -14,7 +14,7 @@ use commerce::{
 use router_audit::PersonalData;
 use router_auth::AuthUser;
 use router_core::http::{
-    AuctionPath, Json,
+    AuctionPath, IfMatch, Json,
     problem::{Problem, Problems},
     text::text_block,
 };
@@ -44,10 +44,14 @@ pub(crate) struct ChargebackDetails {
     has_evidence: bool,
     /// Empty if the seller has written none, or the bank has decided.
     statement: String,
+    /// Send it as `If-Match` with a statement, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 impl From<ChargebackCase> for ChargebackDetails {
-    fn from(ChargebackCase { dispute, statement }: ChargebackCase) -> ChargebackDetails {
+    fn from(case: ChargebackCase) -> ChargebackDetails {
+        let etag = case.etag().into();
+        let ChargebackCase { dispute, statement } = case;
         ChargebackDetails {
             statement_due_ms: dispute.submission_ms(),
             id: dispute.id,
@@ -56,6 +60,7 @@ impl From<ChargebackCase> for ChargebackDetails {
             evidence_due_ms: dispute.evidence_due_ms,
             has_evidence: dispute.has_evidence,
             statement,
+            etag,
         }
     }
 }
@@ -106,17 +111,27 @@ pub(crate) struct ChargebackStatement {
 /// responded in the provider's dashboard. Nor does it contest a buyer who has got nothing for the charge: no refund was
 /// sent, and each lot is unshipped or awaits its full refund.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/chargebacks/statement", tag = "after_sale",
-    request_body = ChargebackStatement, params(("id" = String, Path), OfferQuery),
-    responses((status = 204), Problems<400, 401, 403, 404, 409, 422, 429, 503>))]
+    request_body = ChargebackStatement, params(("id" = String, Path), OfferQuery,
+        ("If-Match" = Option<String>, Header)),
+    responses((status = 204), Problems<400, 401, 403, 404, 409, 412, 422, 429, 503>))]
 pub(crate) async fn put_statement(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     params: OfferParams,
     Json(input): Json<ChargebackStatement>,
 ) -> Result<StatusCode, Problem> {
     let (target, caller) = state.admit(auction, params, &user)?;
     let text = text_block("text", &input.text, MAX_STATEMENT_CHARS)?;
-    evidence::write_statement(&state.commerce, &target, &caller, &input.chargeback, text).await?;
+    evidence::write_statement(
+        &state.commerce,
+        &target,
+        &caller,
+        &input.chargeback,
+        text,
+        &precondition,
+    )
+    .await?;
     Ok(StatusCode::NO_CONTENT)
 }

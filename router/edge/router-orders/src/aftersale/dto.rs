@@ -140,11 +140,15 @@ pub struct OrderRating {
     lot: OrderLink,
     /// When it was first given, in Unix milliseconds.
     rated_ms: u64,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. A first rating sends
+    /// `none`.
+    etag: String,
 }
 
 impl From<Rating> for OrderRating {
     fn from(rating: Rating) -> OrderRating {
         OrderRating {
+            etag: commerce::orders::aftersale::ratings::rating_etag(&rating).into(),
             stars: rating.stars,
             comment: rating.comment,
             lot: rating.lot.into(),

@@ -42,7 +42,7 @@ const MAX_PAGE_SIZE: u32 = 100;
 
 fn required_text(field: &str, text: &str) -> Result<String, Problem> {
     let text = Some(text_block(field, text, MAX_TEXT_CHARS)?).filter(|text| !text.is_empty());
-    text.ok_or_else(|| invalid(field, "is required"))
+    text.ok_or_else(|| invalid(field, "is required").with_minimum(1))
 }
 
 /// A page of an order's messages.

@@ -31,10 +31,10 @@ const MAX_STORED_BYTES: usize = 128 * 1024;
 /// Converts the Base64 files of a request into what is stored.
 pub(super) async fn convert(uploads: Vec<String>) -> Result<Vec<Photo>, Problem> {
     if uploads.len() > MAX_PHOTOS_PER_MESSAGE {
-        return Err(invalid(
-            "photos",
-            &format!("at most {MAX_PHOTOS_PER_MESSAGE} in one message"),
-        ));
+        return Err(
+            invalid("photos", &format!("at most {MAX_PHOTOS_PER_MESSAGE} in one message"))
+                .with_limit(MAX_PHOTOS_PER_MESSAGE),
+        );
     }
     let mut photos = Vec::new();
     for (index, upload) in uploads.into_iter().enumerate() {

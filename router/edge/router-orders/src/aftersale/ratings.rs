@@ -16,7 +16,7 @@ use marketplace::account::AccountOp;
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        AuctionPath, Json, Peer,
+        AuctionPath, IfMatch, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
         public_json::PublicJson,
         text::text_block,
@@ -152,18 +152,20 @@ pub(crate) struct NewRating {
 /// cannot rate their own sale. A lot that the buyer withdrew before shipping cannot be rated, unless the seller missed
 /// the deadline to ship or refund.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/rating", tag = "after_sale",
-    request_body = NewRating, params(("id" = String, Path), OfferQuery),
-    responses((status = 200, body = OrderRating), Problems<400, 401, 403, 404, 409, 422, 503>))]
+    request_body = NewRating, params(("id" = String, Path), OfferQuery, ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = OrderRating), Problems<400, 401, 403, 404, 409, 412, 422, 503>))]
 pub(crate) async fn rate(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     params: OfferParams,
     Json(request): Json<NewRating>,
 ) -> Result<axum::Json<OrderRating>, Problem> {
     let (target, caller) = state.admit(auction, params, &user)?;
     let comment = text_block("comment", &request.comment, MAX_COMMENT_CHARS)?;
-    let (seller, rating) = ratings::rate(&state.commerce, &target, &caller, request.stars, comment).await?;
+    let (seller, rating) =
+        ratings::rate(&state.commerce, &target, &caller, request.stars, comment, &precondition).await?;
     state.reputations.invalidate(&seller);
     Ok(axum::Json(rating.into()))
 }
@@ -171,12 +173,13 @@ pub(crate) async fn rate(
 /// Remove an order's rating. The buyer cannot give another. For operators who are not a party to the order. Idempotent,
 /// and recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/orders/{id}/rating", tag = "after_sale",
-    params(("id" = String, Path), OfferQuery),
-    responses((status = 204), Problems<400, 401, 403, 404, 409, 503>))]
+    params(("id" = String, Path), OfferQuery, ("If-Match" = Option<String>, Header)),
+    responses((status = 204), Problems<400, 401, 403, 404, 409, 412, 503>))]
 pub(crate) async fn remove(
     State(state): State<Arc<AfterSaleState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     params: OfferParams,
 ) -> Result<StatusCode, Problem> {
     let (target, caller) = state.admit(auction, params, &user)?;
@@ -185,7 +188,7 @@ pub(crate) async fn remove(
     }
     let what = sentence!("Removed the rating of order {}", order_audit::label(&target));
     let entry = state.audit.begin(&user, what, None).await?;
-    let result = ratings::remove(&state.commerce, &target, &caller).await;
+    let result = ratings::remove(&state.commerce, &target, &caller, &precondition).await;
     state.reputations.invalidate(&entry.finish(result).await?);
     Ok(StatusCode::NO_CONTENT)
 }

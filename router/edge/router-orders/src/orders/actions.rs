@@ -19,7 +19,8 @@ use router_audit::AuditedAction;
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, IfMatch, Json,
+        etag::Precondition,
         problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_line},
@@ -241,6 +242,7 @@ impl OrdersState {
         user: &User,
         action: Action,
         key: &IdempotencyKey,
+        precondition: &Precondition,
     ) -> Result<OrderView, Problem> {
         let caller = caller(user);
         let reference = match &action {
@@ -253,8 +255,9 @@ impl OrdersState {
                 action,
                 Action::MarkPaid { .. } | Action::ResolveDispute { refund: true }
             );
-        let entry = if is_staff_decision || order_audit::acts_as_operator(&self.commerce, target, &caller).await {
-            let what = order_audit::describe(&action, target);
+        let before = Box::pin(order_audit::read_for_operator(&self.commerce, target, &caller)).await;
+        let mut entry = if is_staff_decision || order_audit::is_impartial_operator(&caller, before.as_ref()) {
+            let what = order_audit::describe(&action, target, before.as_ref());
             self.audit.begin(user, what, reference.as_deref()).await?
         } else {
             AuditedAction::default()
@@ -264,9 +267,20 @@ impl OrdersState {
             if matches!(action, Action::MarkPaid { .. }) {
                 self.check_token_creator(target, user).await?;
             }
-            Box::pin(actions::act(&self.commerce, target, &caller, action, key)).await
+            Box::pin(actions::act_if(
+                &self.commerce,
+                target,
+                &caller,
+                action,
+                key,
+                precondition,
+            ))
+            .await
         };
         let result = Box::pin(act).await;
+        if let (Some(before), Ok(after)) = (&before, &result) {
+            entry.amend(|what| order_audit::with_refund(what, before, after));
+        }
         Box::pin(entry.finish(result)).await
     }
 
@@ -300,12 +314,14 @@ impl OrdersState {
 ///
 /// Only an operator can end a dispute that an operator or a bank's fraud warning has opened.
 #[utoipa::path(post, path = "/api/v1/orders/{id}/actions", tag = "orders", request_body = FulfillmentAction,
-    params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderPage), Problems<400, 401, 402, 403, 404, 409, 422>))]
+    params(("id" = String, Path), OfferQuery, ("Idempotency-Key" = Option<String>, Header),
+        ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = OrderPage), Problems<400, 401, 402, 403, 404, 409, 412, 422>))]
 pub(crate) async fn act(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     params: Result<Query<OfferQuery>, QueryRejection>,
     key: IdempotencyKey,
     Json(action): Json<FulfillmentAction>,
@@ -318,7 +334,8 @@ pub(crate) async fn act(
             "is required, so that a retry cannot refund twice",
         ));
     }
-    let page = state.page(&state.apply(&target, &user, action, &key).await?).await;
+    let view = state.apply(&target, &user, action, &key, &precondition).await?;
+    let page = state.page(&view).await;
     Ok(state.action_response(&user, page).await)
 }
 
@@ -363,7 +380,8 @@ pub(crate) async fn mark_paid(
         text_line("reference", &reference, 200, false)?,
     );
     let action = Action::MarkPaid { reference, amount };
-    let mut view = match Box::pin(state.apply(&target, &user, action, &IdempotencyKey(None))).await {
+    let any_version = Precondition::default();
+    let mut view = match Box::pin(state.apply(&target, &user, action, &IdempotencyKey(None), &any_version)).await {
         Ok(view) => view,
         Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),
     };
@@ -407,7 +425,7 @@ pub(crate) async fn mark_refunded(
     let (amount, offer) = (request.amount, request.offer);
     let reference = text_line("reference", &request.reference, 200, true)?;
     if amount == 0 {
-        return Err(invalid("amount", "must be above 0"));
+        return Err(invalid("amount", "must be above 0").with_minimum(1));
     }
     let refund = external_refunds::ExternalRefund {
         reference: reference.clone(),
@@ -415,7 +433,7 @@ pub(crate) async fn mark_refunded(
     };
     let target = OrderRef { auction, offer };
     // Anybody else is refused below, and must not be able to fill the log.
-    let entry = if user.rights.has(Rights::OPERATOR) {
+    let mut entry = if user.rights.has(Rights::OPERATOR) {
         let order = order_audit::label(&target);
         let what = sentence!(
             "Recorded an external refund of {} minor units for order {}",
@@ -427,6 +445,9 @@ pub(crate) async fn mark_refunded(
         AuditedAction::default()
     };
     let result = external_refunds::record(&state.commerce, &target, &caller(&user), refund).await;
+    if let Ok(view) = &result {
+        entry.amend(|what| what.with_amount(amount, view.order.currency.as_str()));
+    }
     let mut view = match Box::pin(entry.finish(result)).await {
         Ok(view) => view,
         Err(problem) => return Err(distinguish_unknown_auction(&state, &target.auction, problem).await),

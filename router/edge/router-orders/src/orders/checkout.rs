@@ -15,7 +15,7 @@ use commerce::orders::{
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        AuctionPath, IdempotencyKey, Json,
+        AuctionPath, IdempotencyKey, IfMatch, Json,
         problem::{Problem, Problems},
         query,
         text::invalid,
@@ -112,12 +112,13 @@ pub(super) async fn validated_address(address: ShippingAddress) -> Result<Addres
 /// If a payment was recorded before the checkout, the buyer can give any address that the lot ships to, and owes
 /// nothing more.
 #[utoipa::path(put, path = "/api/v1/orders/{id}/checkout", tag = "orders", request_body = Checkout,
-    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header)),
-    responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 422>))]
+    params(("id" = String, Path), ("Idempotency-Key" = Option<String>, Header), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = OrderPage), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn check_out(
     State(state): State<Arc<OrdersState>>,
     AuctionPath(auction): AuctionPath,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     key: IdempotencyKey,
     Json(request): Json<Checkout>,
 ) -> Result<axum::Json<OrderPage>, Problem> {
@@ -136,7 +137,7 @@ pub(crate) async fn check_out(
     let target = OrderRef { auction, offer: None };
     let view = tokio::select! {
         biased;
-        view = state.apply(&target, &user, action, &key) => view?,
+        view = state.apply(&target, &user, action, &key, &precondition) => view?,
         never = Box::pin(prefetch_names(&state, &target.auction, &user.id)) => match never {},
     };
     Ok(axum::Json(state.page(&view).await))

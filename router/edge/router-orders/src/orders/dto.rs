@@ -378,10 +378,9 @@ impl OfferQuery {
 }
 
 pub(crate) fn parse_lots(lots: &[String]) -> Result<Vec<AuctionId>, Problem> {
-    let limit = commerce::orders::model::MAX_LINES;
-    let ids: Option<Vec<Id>> = lots.iter().take(limit + 1).map(|lot| Id::parse(lot)).collect();
-    let invalid = || router_core::http::text::invalid("lots", &format!("must be at most {limit} auction ids"));
-    ids.filter(|ids| ids.len() <= limit).ok_or_else(invalid)
+    router_core::http::text::check_count("lots", lots.len(), commerce::orders::model::MAX_LINES)?;
+    let ids: Option<Vec<Id>> = lots.iter().map(|lot| Id::parse(lot)).collect();
+    ids.ok_or_else(|| router_core::http::text::invalid("lots", "must be auction ids"))
 }
 
 /// A buyer or seller.
@@ -548,6 +547,9 @@ pub(crate) struct OrderPage {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) runners_up: Option<u64>,
     pub(super) available_actions: Vec<AvailableAction>,
+    /// Send it as `If-Match` with an action, to get 412 if the lot's state, refunds, return, address or shipment have
+    /// changed since.
+    pub(super) etag: String,
 }
 
 /// The cost of a checkout in minor units. The sums cover the lots that are still to be paid.

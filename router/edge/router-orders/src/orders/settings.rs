@@ -14,9 +14,9 @@ use commerce::{
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
-        Json, Peer,
+        IfMatch, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
-        text::{invalid, invalid_text, text_block},
+        text::{check_count, in_range, invalid, invalid_text, text_block},
     },
     util::currency::is_iso_4217,
 };
@@ -67,6 +67,10 @@ pub struct SellerSettings {
     /// The site's defaults. Absent unless it ships by destination, and ignored in a request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) site_shipping: Option<SiteShipping>,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(crate) etag: Option<String>,
 }
 
 impl ShippingRate {
@@ -84,20 +88,37 @@ impl ShippingRate {
 impl SellerSettings {
     #[erased::boxed]
     pub async fn of(cx: &Context, seller: &Id) -> Result<SellerSettings, Problem> {
+        Ok(SellerSettings::from_stored(
+            terms::SellerSettings::of(cx, seller).await?,
+        ))
+    }
+
+    /// The settings as their seller's form shows them.
+    async fn editable(cx: &Context, seller: &Id) -> Result<SellerSettings, Problem> {
         let stored = terms::SellerSettings::of(cx, seller).await?;
+        let settings = SellerSettings {
+            etag: Some(stored.etag().into()),
+            ..SellerSettings::from_stored(stored)
+        };
+        let settings = settings.with_site_shipping(cx).await?;
+        Ok(settings.with_caps(&fee_rules(cx, u64::MAX).await?))
+    }
+
+    fn from_stored(stored: terms::SellerSettings) -> SellerSettings {
         let rate = |rate: &terms::ShippingRate| ShippingRate {
             currency: rate.currency.as_str().into(),
             fee: rate.fee,
             additional_fee: rate.additional_fee,
         };
-        Ok(SellerSettings {
+        SellerSettings {
             shipping: stored.shipping.iter().map(rate).collect(),
             payment_instructions: stored.payment_instructions,
             return_address: Some(stored.return_address).filter(|address| !address.is_empty()),
             capped_shipping: None,
             shipping_zones: Some(ShippingZone::list(&stored.zones)).filter(|zones| !zones.is_empty()),
             site_shipping: None,
-        })
+            etag: None,
+        }
     }
 
     async fn with_site_shipping(self, cx: &Context) -> Result<SellerSettings, Problem> {
@@ -145,9 +166,7 @@ impl SellerSettings {
     }
 
     fn validate(&self) -> Result<(), Problem> {
-        if self.shipping.len() > MAX_RATES {
-            return Err(invalid("shipping", &format!("at most {MAX_RATES} currencies")));
-        }
+        check_count("shipping", self.shipping.len(), MAX_RATES)?;
         let is_rate = |rate: &ShippingRate| {
             Currency::parse(&rate.currency).is_some() && rate.fee.max(rate.additional_fee) <= MAX_FEE
         };
@@ -159,9 +178,8 @@ impl SellerSettings {
             if Currency::parse(&rate.currency).is_none() || !currencies.insert(&rate.currency) {
                 return Err(invalid("shipping.currency", "must be an ISO 4217 code, listed once"));
             }
-            if rate.fee.max(rate.additional_fee) > MAX_FEE {
-                return Err(invalid("shipping.fee", &format!("at most {MAX_FEE} minor units")));
-            }
+            in_range("shipping.fee", rate.fee, 0..=MAX_FEE)?;
+            in_range("shipping.additional_fee", rate.additional_fee, 0..=MAX_FEE)?;
         }
         let text = &self.payment_instructions;
         if text.chars().count() > MAX_INSTRUCTION_CHARS || text.chars().any(|c| c.is_control() && !c.is_whitespace()) {
@@ -184,11 +202,7 @@ pub(crate) async fn get_settings(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SellerSettings>, Problem> {
-    let settings = SellerSettings::of(&state.commerce, &user.id).await?;
-    let settings = settings.with_site_shipping(&state.commerce).await?;
-    Ok(axum::Json(
-        settings.with_caps(&fee_rules(&state.commerce, u64::MAX).await?),
-    ))
+    Ok(axum::Json(SellerSettings::editable(&state.commerce, &user.id).await?))
 }
 
 /// Replace the caller's seller settings. A lot's shipping fees are fixed once it starts, and capped by a pre-bid. A
@@ -198,10 +212,12 @@ pub(crate) async fn get_settings(
 /// its currency. After a pre-bid, the seller can neither raise a fee of that lot nor drop a destination, but a copy of
 /// the lot is not bound.
 #[utoipa::path(put, path = "/api/v1/me/seller-settings", tag = "orders", request_body = SellerSettings,
-    responses((status = 200, body = SellerSettings), Problems<401, 403, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SellerSettings), Problems<401, 403, 412, 422>))]
 pub(crate) async fn put_settings(
     State(state): State<Arc<OrdersState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(settings): Json<SellerSettings>,
 ) -> Result<axum::Json<SellerSettings>, Problem> {
     state.limits.check_command(&user)?;
@@ -227,10 +243,8 @@ pub(crate) async fn put_settings(
     for rate in &replace.shipping {
         check_shipping_rate(&state.commerce, rate.currency, rate.fee, rate.additional_fee)?;
     }
-    let rules = fee_rules(&state.commerce, u64::MAX).await?;
-    let settings = settings.with_site_shipping(&state.commerce).await?;
-    state.commerce.call(&replace).await?;
-    Ok(axum::Json(settings.with_caps(&rules)))
+    state.commerce.call_if(&replace, &precondition).await?;
+    Ok(axum::Json(SellerSettings::editable(&state.commerce, &user.id).await?))
 }
 
 /// A seller's shipping rates.

@@ -6,7 +6,7 @@ use axum::extract::State;
 use commerce::{processor::wallets, wallet::Wallet};
 use router_auth::AuthUser;
 use router_core::http::{
-    Json, Peer,
+    IfMatch, Json, Peer,
     problem::{Problem, Problems},
     text::invalid,
 };
@@ -36,11 +36,14 @@ pub struct WalletBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     card: Option<CardBody>,
+    /// Send it as `If-Match` with a change of the address, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 impl From<Wallet> for WalletBody {
     fn from(wallet: Wallet) -> WalletBody {
         WalletBody {
+            etag: wallets::address_etag(&wallet).into(),
             address: wallet.address.map(Into::into),
             card: wallet.card.map(|card| CardBody {
                 brand: card.brand,
@@ -68,10 +71,12 @@ pub(crate) async fn get(State(state): State<Arc<PaymentsState>>, AuthUser(user):
 
 /// Save the address that the caller's wins are shipped to. Existing orders keep theirs.
 #[utoipa::path(put, path = "/api/v1/me/wallet/address", tag = "payments", request_body = ShippingAddress,
-    responses((status = 200, body = WalletBody), Problems<401, 403, 422, 503>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = WalletBody), Problems<401, 403, 412, 422, 503>))]
 pub(crate) async fn put_address(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(address): Json<ShippingAddress>,
 ) -> WalletResponse {
     state.admit(&user)?;
@@ -79,19 +84,21 @@ pub(crate) async fn put_address(
         Ok(validated) => validated?,
         Err(_) => return Err(invalid("address", "cannot be parsed")),
     };
-    let wallet = wallets::set_address(&state.commerce, &user.id, Some(address.into())).await?;
+    let wallet = wallets::set_address_if(&state.commerce, &user.id, Some(address.into()), &precondition).await?;
     Ok(axum::Json(wallet.into()))
 }
 
 /// Remove the caller's saved address.
 #[utoipa::path(delete, path = "/api/v1/me/wallet/address", tag = "payments",
-    responses((status = 200, body = WalletBody), Problems<401, 403, 503>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = WalletBody), Problems<401, 403, 412, 503>))]
 pub(crate) async fn delete_address(
     State(state): State<Arc<PaymentsState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
 ) -> WalletResponse {
     state.admit(&user)?;
-    let wallet = wallets::set_address(&state.commerce, &user.id, None).await?;
+    let wallet = wallets::set_address_if(&state.commerce, &user.id, None, &precondition).await?;
     Ok(axum::Json(wallet.into()))
 }
 

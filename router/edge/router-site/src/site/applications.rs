@@ -7,7 +7,7 @@ use commerce_core::site::applications::{self, ApplicationStatus, SellerApplicati
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_block},
@@ -48,11 +48,15 @@ pub struct ApplicationBody {
     note: String,
     /// When it was submitted or decided, in Unix milliseconds.
     changed_ms: u64,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Without an
+    /// application, send `none`.
+    etag: String,
 }
 
 impl ApplicationBody {
     pub fn new(user: &Id, application: SellerApplication) -> ApplicationBody {
         ApplicationBody {
+            etag: application.etag().into(),
             user: user.into(),
             name: router_auth::text::CleanText::new(&application.name).into_string(),
             status: match application.status {
@@ -112,10 +116,12 @@ pub(crate) struct NewSellerApplication {
 
 /// Apply to sell, or replace an application that is not approved. Refused where selling is open.
 #[utoipa::path(put, path = "/api/v1/me/seller-application", tag = "site", request_body = NewSellerApplication,
-    responses((status = 200, body = SellerApproval), Problems<401, 403, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SellerApproval), Problems<401, 403, 409, 412, 422>))]
 pub(crate) async fn submit(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<NewSellerApplication>,
 ) -> Result<axum::Json<SellerApproval>, Problem> {
     state.limits.check_command(&user)?;
@@ -124,9 +130,9 @@ pub(crate) async fn submit(
     }
     let message = text_block("message", &request.message, MAX_MESSAGE_CHARS)?;
     if message.is_empty() {
-        return Err(invalid("message", "is required"));
+        return Err(invalid("message", "is required").with_minimum(1));
     }
-    let application = applications::submit(&state.commerce, &user.id, &user.name, &message).await?;
+    let application = applications::submit_if(&state.commerce, &user.id, &user.name, &message, &precondition).await?;
     approval(&state, &user, Some(application)).await
 }
 
@@ -192,12 +198,13 @@ pub(crate) struct SellerDecision {
 
 /// Approve or reject a seller. An account need not have applied. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/seller-applications/{id}", tag = "site", request_body = SellerDecision,
-    params(("id" = String, Path)),
-    responses((status = 200, body = ApplicationBody), Problems<401, 403, 404, 422>))]
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = ApplicationBody), Problems<401, 403, 404, 412, 422>))]
 pub(crate) async fn decide(
     State(state): State<Arc<SiteState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<SellerDecision>,
 ) -> Result<axum::Json<ApplicationBody>, Problem> {
     state.require_operator(&user)?;
@@ -208,16 +215,13 @@ pub(crate) async fn decide(
     } else {
         None
     };
-    let (status, verb) = if request.approved {
-        (ApplicationStatus::Approved, "Approved")
+    let (status, what) = if request.approved {
+        (ApplicationStatus::Approved, sentence!("Approved seller {}", seller))
     } else {
-        (ApplicationStatus::Rejected, "Rejected")
+        (ApplicationStatus::Rejected, sentence!("Rejected seller {}", seller))
     };
-    let entry = state
-        .audit
-        .begin(&user, sentence!("{} seller {}", verb, seller), None)
-        .await?;
-    let result = applications::decide(&state.commerce, &seller, name.as_deref(), status, &note).await;
+    let entry = state.audit.begin(&user, what, None).await?;
+    let result = applications::decide_if(&state.commerce, &seller, name.as_deref(), status, &note, &precondition).await;
     let application = entry.finish(result).await?;
     Ok(axum::Json(ApplicationBody::new(&seller, application)))
 }

@@ -11,10 +11,11 @@ use axum::{
     response::Response,
 };
 use commerce_core::site::{Document, DocumentText, SiteEdit};
+use commerce_types::etag::Etag;
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Peer,
+        IfMatch, Peer,
         extract::json_body,
         problem::{Problem, Problems},
         public_json::PublicJson,
@@ -51,6 +52,8 @@ pub(crate) struct SiteDocument {
     en: String,
     /// The Korean text, or empty.
     ko: String,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -69,6 +72,7 @@ async fn load(state: &SiteState, document: Document, version: u64) -> Result<Arc
         published_ms: stored.published_ms,
         en: stored.text.en,
         ko: stored.text.ko,
+        etag: Etag::numbered(version).into(),
     };
     PublicJson::encode(&body).map(Arc::new)
 }
@@ -111,12 +115,13 @@ pub(crate) struct NewDocument {
 
 /// Publish a new version of a document, unless its text is unchanged. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/documents/{document}", tag = "site", request_body = NewDocument,
-    params(("document" = String, Path, pattern = "^(terms|privacy)$")),
-    responses((status = 200, body = SiteSummary), Problems<401, 403, 404, 413, 422>))]
+    params(("document" = String, Path, pattern = "^(terms|privacy)$"), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteSummary), Problems<401, 403, 404, 412, 413, 422>))]
 pub(crate) async fn publish(
     State(state): State<Arc<SiteState>>,
     Path(name): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     request: Request,
 ) -> Result<axum::Json<SiteSummary>, Problem> {
     state.require_operator(&user)?;
@@ -128,30 +133,31 @@ pub(crate) async fn publish(
         ko: text_block("ko", &input.ko.replace('\t', " "), MAX_TEXT_CHARS)?,
     };
     if text.en.is_empty() && text.ko.is_empty() {
-        return Err(invalid("en", "is required unless ko is given"));
+        return Err(invalid("en", "is required unless ko is given").with_minimum(1));
     }
     let edit = SiteEdit::Publish {
         document,
         text,
         is_minor: input.minor,
     };
-    let what = sentence!("Published the site's {} page", name);
-    let site = state.edit(&user, edit, what).await?;
+    let what = sentence!("Published the site's {} page", name).with("minor", input.minor);
+    let site = state.edit(&user, edit, &precondition, what).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }
 
 /// Stop hosting a document and asking for consent to it. For operators. Recorded in the audit log.
 #[utoipa::path(delete, path = "/api/v1/admin/site/documents/{document}", tag = "site",
-    params(("document" = String, Path, pattern = "^(terms|privacy)$")),
-    responses((status = 200, body = SiteSummary), Problems<401, 403, 404>))]
+    params(("document" = String, Path, pattern = "^(terms|privacy)$"), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteSummary), Problems<401, 403, 404, 412>))]
 pub(crate) async fn withdraw(
     State(state): State<Arc<SiteState>>,
     Path(name): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
 ) -> Result<axum::Json<SiteSummary>, Problem> {
     state.require_operator(&user)?;
     let edit = SiteEdit::Withdraw(parse_document(&name)?);
     let what = sentence!("Withdrew the site's {} page", name);
-    let site = state.edit(&user, edit, what).await?;
+    let site = state.edit(&user, edit, &precondition, what).await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }

@@ -7,7 +7,10 @@ use commerce_core::{
     site::{CurrencyFees, FeeRules},
 };
 use router_core::{
-    http::{problem::Problem, text::invalid},
+    http::{
+        problem::Problem,
+        text::{check_count, in_range, invalid},
+    },
     util::currency::is_iso_4217,
 };
 use serde::{Deserialize, Serialize};
@@ -67,12 +70,8 @@ impl From<&FeeRules> for SiteFees {
 
 impl SiteFees {
     pub(super) fn validate(&self, cx: &Context) -> Result<FeeRules, Problem> {
-        if self.processing_bps > MAX_PROCESSING_BPS {
-            return Err(invalid("fees.processing_bps", "at most 2000, which is 20%"));
-        }
-        if self.currencies.len() > MAX_CURRENCIES {
-            return Err(invalid("fees.currencies", "at most 30"));
-        }
+        in_range("fees.processing_bps", self.processing_bps, 0..=MAX_PROCESSING_BPS)?;
+        check_count("fees.currencies", self.currencies.len(), MAX_CURRENCIES)?;
         let mut rules = FeeRules {
             processing_bps: self.processing_bps,
             currencies: Vec::new(),
@@ -99,8 +98,8 @@ impl SiteCurrencyFees {
             ("processing_fixed", self.processing_fixed),
             ("max_shipping", self.max_shipping.unwrap_or(0)),
         ];
-        if let Some((field, _)) = amounts.into_iter().find(|(_, amount)| *amount > MAX_AMOUNT) {
-            return Err(refuse(field, &format!("at most {MAX_AMOUNT} minor units")));
+        for (field, amount) in amounts {
+            in_range(&format!("{path}.{field}"), amount, 0..=MAX_AMOUNT)?;
         }
         // The cap becomes a lot's shipping fee, and some currencies can be charged only in round amounts.
         if let Some(cap) = self.max_shipping
@@ -116,15 +115,4 @@ impl SiteCurrencyFees {
             max_shipping: self.max_shipping,
         })
     }
-}
-
-/// The rules in the words of an audit entry.
-pub(super) fn describe(rules: &FeeRules) -> String {
-    let amounts = rules.currencies.iter().map(|fees| {
-        let cap = fees.max_shipping.map_or_else(|| "none".into(), |cap| cap.to_string());
-        let (code, minimum, fixed) = (fees.currency.as_str(), fees.min_commission, fees.processing_fixed);
-        format!("{code} minimum {minimum} fixed {fixed} shipping cap {cap}")
-    });
-    let rate = format!("processing fee {} bps", rules.processing_bps);
-    [rate].into_iter().chain(amounts).collect::<Vec<_>>().join(", ")
 }

@@ -12,6 +12,7 @@ use axum::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use commerce_core::site::{Logo, LogoRef, SiteEdit};
+use commerce_types::etag::Precondition;
 use ring::digest::{SHA256, digest};
 use router_auth::AuthUser;
 use router_core::{
@@ -60,7 +61,7 @@ fn identify(base64: &str) -> Result<LogoRef, Problem> {
         .decode(base64)
         .map_err(|_| invalid("png", "must be Base64, without line breaks"))?;
     if png.len() > MAX_PNG_BYTES {
-        return Err(invalid("png", "at most 256 KiB"));
+        return Err(invalid("png", "at most 256 KiB").with_limit(MAX_PNG_BYTES));
     }
     let (width, height) = png_dimensions(&png).ok_or_else(|| invalid("png", "must be a complete PNG file"))?;
     if width != height || !SIZES_PX.contains(&width) {
@@ -85,7 +86,14 @@ pub(crate) async fn put(
     let NewLogo { png } = json_body::<NewLogo>(request, MAX_BODY_BYTES).await?;
     let reference = identify(&png)?;
     let edit = SiteEdit::Logo(Some((reference, Logo { png })));
-    let site = state.edit(&user, edit, sentence!("Replaced the site's logo")).await?;
+    let site = state
+        .edit(
+            &user,
+            edit,
+            &Precondition::default(),
+            sentence!("Replaced the site's logo"),
+        )
+        .await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }
 
@@ -98,7 +106,12 @@ pub(crate) async fn delete(
 ) -> Result<axum::Json<SiteSummary>, Problem> {
     state.require_operator(&user)?;
     let site = state
-        .edit(&user, SiteEdit::Logo(None), sentence!("Removed the site's logo"))
+        .edit(
+            &user,
+            SiteEdit::Logo(None),
+            &Precondition::default(),
+            sentence!("Removed the site's logo"),
+        )
         .await?;
     Ok(axum::Json(SiteSummary::of(&state, &site)))
 }

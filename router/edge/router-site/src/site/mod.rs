@@ -36,6 +36,7 @@ use commerce_core::{
     ports::Consistency,
     site::{Document, Site, SiteEdit},
 };
+use commerce_types::etag::Precondition;
 use router_audit::AuditLog;
 use router_auth::{User, rate_limits::RateLimits};
 use router_core::{
@@ -79,11 +80,21 @@ impl SiteState {
     }
 
     /// Applies an operator's edit, and records `what` in the audit log.
-    async fn edit(&self, operator: &User, edit: SiteEdit, what: Sentence) -> Result<Arc<Site>, Problem> {
+    async fn edit(
+        &self,
+        operator: &User,
+        edit: SiteEdit,
+        precondition: &Precondition,
+        what: Sentence,
+    ) -> Result<Arc<Site>, Problem> {
         let entry = self.audit.begin(operator, what, None).await?;
-        entry
-            .finish(commerce_core::site::edit(&self.commerce, edit).await)
-            .await
+        let result = commerce_core::site::edit_if(&self.commerce, edit, precondition).await;
+        entry.finish(result).await
+    }
+
+    /// The site as it is now, and not this node's copy.
+    async fn latest(&self) -> Result<Arc<Site>, Problem> {
+        Ok(commerce_core::site::refresh(&self.commerce, Consistency::Linearizable).await?)
     }
 }
 

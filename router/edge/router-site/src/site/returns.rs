@@ -2,19 +2,19 @@
 
 use super::SiteState;
 use axum::extract::State;
-use commerce_core::{ports::Consistency, site::SiteEdit};
+use commerce_core::site::{Site, SiteEdit, SiteSection};
 use commerce_types::returns::ReturnSettings;
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{Problem, Problems},
-        text::invalid,
+        text::in_range,
     },
     sentence,
 };
 use serde::{Deserialize, Serialize};
-use std::{ops::RangeInclusive, sync::Arc};
+use std::sync::Arc;
 use utoipa::ToSchema;
 
 /// The rules for withdrawals and returns. Periods are in calendar days.
@@ -47,15 +47,14 @@ pub(crate) struct SiteReturns {
     rejects_undecided: bool,
     /// Whether cancelling a paid win before it ships earns a strike.
     strikes_cancellations: bool,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etag: Option<String>,
 }
 
 fn default_decision_days() -> u16 {
     ReturnSettings::default().decision_days
-}
-
-fn days(field: &str, value: u16, allowed: RangeInclusive<u16>) -> Result<u16, Problem> {
-    let refuse = || invalid(field, &format!("must be from {} to {}", allowed.start(), allowed.end()));
-    allowed.contains(&value).then_some(value).ok_or_else(refuse)
 }
 
 impl SiteReturns {
@@ -70,6 +69,15 @@ impl SiteReturns {
             decision_days: settings.decision_days,
             rejects_undecided: settings.rejects_undecided,
             strikes_cancellations: settings.strikes_cancellations,
+            etag: None,
+        }
+    }
+
+    fn tagged(site: &Site) -> SiteReturns {
+        let etag = Some(SiteSection::Returns.etag(site).into());
+        SiteReturns {
+            etag,
+            ..SiteReturns::of(site.returns)
         }
     }
 
@@ -77,14 +85,14 @@ impl SiteReturns {
         Ok(ReturnSettings {
             ship_days: self
                 .ship_days
-                .map(|value| days("ship_days", value, 1..=90))
+                .map(|value| in_range("ship_days", value, 1..=90))
                 .transpose()?,
-            withdrawal_days: days("withdrawal_days", self.withdrawal_days, 0..=90)?,
+            withdrawal_days: in_range("withdrawal_days", self.withdrawal_days, 0..=90)?,
             traders_only: self.traders_only,
-            send_days: days("send_days", self.send_days, 1..=30)?,
-            transit_days: days("transit_days", self.transit_days, 1..=30)?,
-            refund_days: days("refund_days", self.refund_days, 1..=30)?,
-            decision_days: days("decision_days", self.decision_days, 1..=90)?,
+            send_days: in_range("send_days", self.send_days, 1..=30)?,
+            transit_days: in_range("transit_days", self.transit_days, 1..=30)?,
+            refund_days: in_range("refund_days", self.refund_days, 1..=30)?,
+            decision_days: in_range("decision_days", self.decision_days, 1..=90)?,
             rejects_undecided: self.rejects_undecided,
             strikes_cancellations: self.strikes_cancellations,
         })
@@ -99,8 +107,8 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteReturns>, Problem> {
     state.require_auditor(&user)?;
-    let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
-    Ok(axum::Json(SiteReturns::of(site.returns)))
+    let site = state.latest().await?;
+    Ok(axum::Json(SiteReturns::tagged(&site)))
 }
 
 /// Replace the rules for withdrawals and returns. Lots that have opened keep their terms. For operators. Recorded in
@@ -109,18 +117,20 @@ pub(crate) async fn get(
 /// The buyer's two periods last 24 hours longer than their days, so that they include the last day in every time zone.
 /// If the seller confirms the delivery, the withdrawal period starts no earlier than `transit_days` after shipping.
 #[utoipa::path(put, path = "/api/v1/admin/site/returns", tag = "site", request_body = SiteReturns,
-    responses((status = 200, body = SiteReturns), Problems<401, 403, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteReturns), Problems<401, 403, 409, 412, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<SiteReturns>,
 ) -> Result<axum::Json<SiteReturns>, Problem> {
     state.require_operator(&user)?;
     let settings = request.validate()?;
-    let what = sentence!(
-        "Saved the rules for returns: withdrawal within {} days",
-        settings.withdrawal_days
-    );
-    let site = state.edit(&user, SiteEdit::Returns(settings), what).await?;
-    Ok(axum::Json(SiteReturns::of(site.returns)))
+    let before = SiteReturns::of(state.latest().await?.returns);
+    let what = sentence!("Saved the rules for returns").with_changes(&before, &SiteReturns::of(settings));
+    let site = state
+        .edit(&user, SiteEdit::Returns(settings), &precondition, what)
+        .await?;
+    Ok(axum::Json(SiteReturns::tagged(&site)))
 }

@@ -2,7 +2,7 @@
 
 use super::{
     SiteState,
-    fees::{self, SiteFees},
+    fees::SiteFees,
     palette::Rgb,
     summary::{SellingMode, SiteCategory, SiteHeadline},
     third_parties::{host_of, parse_search_origin, request_host},
@@ -15,15 +15,14 @@ use axum::{
 use commerce_core::{
     chargeable::check_shipping_rate,
     context::Context,
-    ports::Consistency,
-    site::{Category, Headline, Selling, Settings, Site, SiteEdit},
+    site::{Category, Headline, Selling, Settings, Site, SiteEdit, SiteSection},
 };
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{Problem, Problems},
-        text::{invalid, text_line},
+        text::{check_count, in_range, invalid, invalid_text, text_line},
     },
     sentence,
     util::currency::is_iso_4217,
@@ -43,6 +42,10 @@ const MAX_COMMISSION_BPS: u32 = 5_000;
 #[derive(Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SiteSettings {
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etag: Option<String>,
     /// Send back the revision that you read, to get `stale` instead of overwriting another operator's change.
     #[schema(maximum = 9_007_199_254_740_991_u64)]
     revision: Option<u64>,
@@ -77,6 +80,7 @@ impl SiteSettings {
     fn of(site: &Site) -> SiteSettings {
         let settings = &site.settings;
         SiteSettings {
+            etag: Some(SiteSection::Settings.etag(site).into()),
             revision: Some(site.revision),
             name: settings.name.clone(),
             headline: settings.headline.clone().map(Into::into),
@@ -91,9 +95,11 @@ impl SiteSettings {
     }
 
     fn validate(&self, cx: &Context, site_hosts: &[Option<String>]) -> Result<Settings, Problem> {
-        if self.commission_bps.is_some_and(|bps| bps > MAX_COMMISSION_BPS) {
-            return Err(invalid("commission_bps", "at most 5000, which is 50%"));
-        }
+        in_range(
+            "commission_bps",
+            self.commission_bps.unwrap_or(0),
+            0..=MAX_COMMISSION_BPS,
+        )?;
         let is_color = |accent: &str| accent.strip_prefix('#').and_then(Rgb::parse).is_some();
         if !self.accent.as_deref().is_none_or(is_color) {
             return Err(invalid("accent", "must be a colour such as #0a8048"));
@@ -122,9 +128,7 @@ fn headline(input: &SiteHeadline) -> Result<Option<Headline>, Problem> {
 }
 
 pub(super) fn currencies(cx: &Context, codes: &[String]) -> Result<Vec<Currency>, Problem> {
-    if codes.len() > MAX_CURRENCIES {
-        return Err(invalid("currencies", "at most 30"));
-    }
+    check_count("currencies", codes.len(), MAX_CURRENCIES)?;
     let mut currencies = Vec::new();
     for (index, code) in codes.iter().enumerate() {
         let refuse = |cause: &str| invalid(&format!("currencies[{index}]"), cause);
@@ -143,15 +147,18 @@ pub(super) fn currencies(cx: &Context, codes: &[String]) -> Result<Vec<Currency>
 }
 
 fn categories(inputs: &[SiteCategory]) -> Result<Vec<Category>, Problem> {
-    if inputs.len() > MAX_CATEGORIES {
-        return Err(invalid("categories", "at most 30"));
-    }
+    check_count("categories", inputs.len(), MAX_CATEGORIES)?;
     let mut categories: Vec<Category> = Vec::new();
     for (index, input) in inputs.iter().enumerate() {
         let field = |name: &str| format!("categories[{index}].{name}");
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if !(1..=MAX_CATEGORY_ID_CHARS).contains(&input.id.len()) || !input.id.chars().all(is_allowed) {
-            return Err(invalid(&field("id"), "1 to 32 of a-z 0-9 -"));
+            return Err(invalid_text(
+                &field("id"),
+                "1 to 32 of a-z 0-9 -",
+                &input.id,
+                MAX_CATEGORY_ID_CHARS,
+            ));
         }
         if categories.iter().any(|earlier| earlier.id == input.id) {
             return Err(invalid(&field("id"), &format!("{} is listed twice", input.id)));
@@ -173,17 +180,19 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteSettings>, Problem> {
     state.require_auditor(&user)?;
-    let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+    let site = state.latest().await?;
     Ok(axum::Json(SiteSettings::of(&site)))
 }
 
 /// Replace the site's settings. Lots that have opened keep their commission and fees. For operators. Recorded in the
 /// audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site", tag = "site", request_body = SiteSettings,
-    responses((status = 200, body = SiteSettings), Problems<401, 403, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteSettings), Problems<401, 403, 409, 412, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     uri: Uri,
     headers: HeaderMap,
     Json(request): Json<SiteSettings>,
@@ -191,7 +200,7 @@ pub(crate) async fn put(
     state.require_operator(&user)?;
     let site_hosts = [host_of(&state.options.public_url), request_host(&uri, &headers)];
     let mut settings = request.validate(&state.commerce, &site_hosts)?;
-    let current = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
+    let current = state.latest().await?;
     if request.headline.is_none() {
         settings.headline.clone_from(&current.settings.headline);
     }
@@ -202,27 +211,16 @@ pub(crate) async fn put(
     }
     let fees = request.fees.as_ref().map(|fees| fees.validate(&state.commerce));
     let fees = fees.transpose()?;
-    let commission = match settings.commission_bps {
-        Some(bps) => format!("{bps} bps"),
-        None => "as configured".into(),
-    };
-    let selling = match settings.selling {
-        Selling::Open => "open",
-        Selling::Approval => "by approval",
-    };
-    let mut what = sentence!(
-        "Saved the site settings: commission {}, selling {}",
-        commission,
-        selling
-    );
-    if let Some(fees) = &fees {
-        what = sentence!("{}, {}", what, fees::describe(fees));
-    }
+    let mut edited = Site::clone(&current);
+    edited.settings = settings.clone();
+    edited.fees = fees.as_ref().unwrap_or(&current.fees).clone();
+    let what =
+        sentence!("Saved the site settings").with_changes(&SiteSettings::of(&current), &SiteSettings::of(&edited));
     let edit = SiteEdit::Settings {
         settings,
         fees,
         if_revision: request.revision,
     };
-    let site = state.edit(&user, edit, what).await?;
+    let site = state.edit(&user, edit, &precondition, what).await?;
     Ok(axum::Json(SiteSettings::of(&site)))
 }

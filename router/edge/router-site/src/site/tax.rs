@@ -2,18 +2,15 @@
 
 use super::{SiteState, identity::settings::IdentityTrigger};
 use axum::extract::State;
-use commerce_core::{
-    ports::Consistency,
-    site::{Site, SiteEdit},
-};
+use commerce_core::site::{Site, SiteEdit, SiteSection};
 use commerce_types::address::is_country;
 use commerce_types::tax::{CommissionTax, Liability, TaxRate, TaxSettings, TaxSource, WHOLE_PPM};
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{Problem, Problems},
-        text::invalid,
+        text::{check_count, in_range, invalid, invalid_text},
     },
     sentence,
     viewer_state::TaxLiability,
@@ -99,6 +96,10 @@ pub(crate) struct SiteTax {
     /// Whether the payment provider has a tax service. Ignored in a request.
     #[serde(default)]
     provider_available: bool,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etag: Option<String>,
 }
 
 fn ensure(holds: bool, field: &str, why: &str) -> Result<(), Problem> {
@@ -111,12 +112,20 @@ fn country(field: &str, text: &str) -> Result<String, Problem> {
 }
 
 fn rate(field: &str, rate_ppm: u32) -> Result<u32, Problem> {
-    ensure(rate_ppm <= WHOLE_PPM, field, "must be from 0 to 1000000").map(|()| rate_ppm)
+    in_range(field, rate_ppm, 0..=WHOLE_PPM)
 }
 
 fn code(field: &str, text: &str) -> Result<String, Problem> {
     let is_valid = text.len() <= MAX_CODE_CHARS && text.chars().all(|c| c.is_ascii_alphanumeric());
-    ensure(is_valid, field, "must be at most 16 ASCII letters and digits").map(|()| text.to_ascii_uppercase())
+    let refuse = || {
+        invalid_text(
+            field,
+            "must be at most 16 ASCII letters and digits",
+            text,
+            MAX_CODE_CHARS,
+        )
+    };
+    is_valid.then(|| text.to_ascii_uppercase()).ok_or_else(refuse)
 }
 
 /// A category that was deleted stays valid where it is stored, because its lots may still need a quote.
@@ -142,6 +151,7 @@ impl SiteTaxRate {
     fn validate(self, site: &Site, path: &str) -> Result<TaxRate, Problem> {
         let field = |name: &str| format!("{path}.{name}");
         let is_name = |name: &String| name.chars().count() <= MAX_NAME_CHARS && name.chars().any(char::is_alphanumeric);
+        check_count(&field("region_names"), self.region_names.len(), MAX_REGION_NAMES)?;
         let max_names = if self.region.is_empty() { 0 } else { MAX_REGION_NAMES };
         ensure(
             self.region_names.len() <= max_names && self.region_names.iter().all(is_name),
@@ -162,7 +172,7 @@ impl SiteTaxRate {
 }
 
 fn rate_table(site: &Site, rows: Vec<SiteTaxRate>) -> Result<Vec<TaxRate>, Problem> {
-    ensure(rows.len() <= MAX_RATES, "rates", "must have at most 200 rows")?;
+    check_count("rates", rows.len(), MAX_RATES)?;
     let mut seen = BTreeSet::new();
     let mut rates = Vec::new();
     for (index, row) in rows.into_iter().enumerate() {
@@ -196,6 +206,15 @@ impl SiteTax {
             utc_offset_minutes: settings.utc_offset_minutes,
             seller_report: Some(IdentityTrigger::of(&settings.seller_report)),
             provider_available: has_service(state),
+            etag: None,
+        }
+    }
+
+    fn tagged(state: &SiteState, site: &Site) -> SiteTax {
+        let etag = Some(SiteSection::Tax.etag(site).into());
+        SiteTax {
+            etag,
+            ..SiteTax::of(state, &site.tax)
         }
     }
 
@@ -257,26 +276,28 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteTax>, Problem> {
     state.require_auditor(&user)?;
-    let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
-    Ok(axum::Json(SiteTax::of(&state, &site.tax)))
+    let site = state.latest().await?;
+    Ok(axum::Json(SiteTax::tagged(&state, &site)))
 }
 
 /// Replace the tax settings. Lots that have opened keep their terms, but are quoted at the new rates. For operators.
 /// Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/tax", tag = "site", request_body = SiteTax,
-    responses((status = 200, body = SiteTax), Problems<401, 403, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteTax), Problems<401, 403, 409, 412, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<SiteTax>,
 ) -> Result<axum::Json<SiteTax>, Problem> {
     state.require_operator(&user)?;
-    let current = commerce_core::site::refresh(&state.commerce, Consistency::Leader).await?;
+    let current = state.latest().await?;
     let settings = request.validate(&state, &current)?;
-    let what = match settings.is_enabled {
-        true => sentence!("Saved the tax settings with {} rates; tax is on", settings.rates.len()),
-        false => sentence!("Saved the tax settings with {} rates; tax is off", settings.rates.len()),
-    };
-    let site = state.edit(&user, SiteEdit::Tax(Box::new(settings)), what).await?;
-    Ok(axum::Json(SiteTax::of(&state, &site.tax)))
+    let (before, after) = (SiteTax::of(&state, &current.tax), SiteTax::of(&state, &settings));
+    let what = sentence!("Saved the tax settings").with_changes(&before, &after);
+    let site = state
+        .edit(&user, SiteEdit::Tax(Box::new(settings)), &precondition, what)
+        .await?;
+    Ok(axum::Json(SiteTax::tagged(&state, &site)))
 }

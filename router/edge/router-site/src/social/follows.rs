@@ -92,7 +92,7 @@ pub(crate) async fn follow(
         state.accounts.command(&seller, AccountOp::Read).await?;
     }
     if state.commerce.records.count::<Following>(&user.id).await? >= FOLLOWING_MAX as u64 {
-        return Err(invalid("you can follow at most 500 sellers"));
+        return Err(invalid("you can follow at most 500 sellers").with_limit(500));
     }
     state
         .commerce

@@ -8,11 +8,12 @@ use axum::{
 };
 use commerce_core::follows::{Follower, is_following};
 use commerce_core::records::{Erasure, Export, RecordKind, Retention};
+use commerce_types::etag::Etag;
 use marketplace::account::AccountOp;
 use router_auth::{AuthUser, Caller};
 use router_core::{
     http::{
-        Json, Peer,
+        IfMatch, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
         text::text_block,
     },
@@ -56,6 +57,8 @@ pub struct Seller {
     followers: u64,
     /// Whether the caller follows this seller.
     following: bool,
+    /// The owner sends it as `If-Match` with a new `bio`, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 /// Get a seller's profile by account id, guest id or handle.
@@ -100,8 +103,10 @@ pub async fn seller(state: &Social, id_or_handle: &str, viewer: Option<&Id>) -> 
         Some(account) => account.name.clone(),
         None => state.accounts.name_of(&id).await?.unwrap_or_default(),
     };
+    let bio = bio(state, &id).await?;
     Ok(Seller {
-        bio: bio(state, &id).await?,
+        etag: Etag::of(&bio).into(),
+        bio,
         followers: state.commerce.records.count::<Follower>(&id).await?,
         following,
         id: (&id).into(),
@@ -122,14 +127,21 @@ pub async fn bio(state: &Social, account: &Id) -> Result<String, Problem> {
 
 /// Change the caller's public profile.
 #[utoipa::path(put, path = "/api/v1/me/profile", tag = "profiles", request_body = Profile,
-    responses((status = 204), Problems<401, 403, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 204), Problems<401, 403, 412, 422>))]
 pub(crate) async fn set(
     State(state): State<Arc<Social>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(profile): Json<Profile>,
 ) -> Result<StatusCode, Problem> {
     state.check_member(&user)?;
     let bio = text_block("bio", &profile.bio, BIO_MAX)?;
-    state.commerce.records.put(&user.id, "", &Profile { bio }).await?;
+    let replace = |before: Option<Profile>| {
+        let before = before.map(|profile| profile.bio).unwrap_or_default();
+        precondition.check_change(&Etag::of(&before), &Etag::of(&bio))?;
+        Ok(Profile { bio: bio.clone() })
+    };
+    state.commerce.records.update(&user.id, "", replace).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -11,13 +11,13 @@ use axum::{
 };
 use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, put_at, write};
 use commerce_shows as shows;
-use commerce_types::ids::ShowId;
+use commerce_types::{etag::Etag, ids::ShowId};
 use marketplace::account::AccountOp;
 use marketplace::record::Change;
 use router_auth::{AuthUser, User, visibility::read_visible};
 use router_core::{
     http::{
-        Json, Peer,
+        IfMatch, Json, Peer,
         problem::{EdgeCode, Problem, Problems},
         query,
         text::{invalid, text_block},
@@ -120,6 +120,10 @@ pub(crate) struct Case {
     reports: Vec<Report>,
     #[serde(skip_serializing_if = "Option::is_none")]
     resolution: Option<Resolution>,
+    /// Send it as `If-Match` with the decision, to get 412 instead of closing reports that you have not seen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etag: Option<String>,
 }
 
 impl RecordKind for Case {
@@ -131,6 +135,11 @@ impl RecordKind for Case {
 }
 
 impl Case {
+    /// The tag of a stored case, which has no reporters' names.
+    fn current_etag(&self) -> Etag {
+        Etag::of(&(self.first_ms, self.last_ms, self.count, &self.reports))
+    }
+
     /// Adds a report, or replaces the same user's earlier one. A full case drops the oldest report of a guest, which may
     /// be the new one, before any of an account.
     fn with_report(mut self, report: Report) -> Case {
@@ -300,6 +309,7 @@ async fn empty_case(state: &Social, request: &ReportRequest, user: &User) -> Res
         last_ms: 0,
         reports: Vec::new(),
         resolution: None,
+        etag: None,
     })
 }
 
@@ -342,7 +352,11 @@ pub(crate) async fn list(
     };
     let next = (cases.len() > PAGE_SIZE).then(|| cases[PAGE_SIZE - 1].0.clone());
     cases.truncate(PAGE_SIZE);
-    let mut items: Vec<Case> = cases.into_iter().map(|(_, case)| case).collect();
+    let tagged = cases.into_iter().map(|(_, case)| Case {
+        etag: Some(case.current_etag().into()),
+        ..case
+    });
+    let mut items: Vec<Case> = tagged.collect();
     add_names(&state, &mut items).await;
     Ok(axum::Json(CasePage { items, next }))
 }
@@ -437,12 +451,13 @@ async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome
 /// Close a case. It bans nobody, and changes its subject only with `end_show`. For moderators and operators. Recorded
 /// in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", tag = "reports",
-    params(("case" = String, Path)), request_body = ResolveRequest,
-    responses((status = 204), Problems<401, 403, 404, 422>))]
+    params(("case" = String, Path), ("If-Match" = Option<String>, Header)), request_body = ResolveRequest,
+    responses((status = 204), Problems<401, 403, 404, 412, 422>))]
 pub(crate) async fn resolve(
     State(state): State<Arc<Social>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<ResolveRequest>,
 ) -> Result<StatusCode, Problem> {
     state.limits.check_command(&user)?;
@@ -453,6 +468,7 @@ pub(crate) async fn resolve(
     let (open, closed) = (site_partition(OPEN)?, site_partition(CLOSED)?);
     let stored = state.commerce.records.get::<Case>(&open, &id).await?;
     let stored = stored.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no open case has this id"))?;
+    precondition.check(&stored.value.current_etag())?;
     if request.end_show {
         end_show(&state, &user, &stored.value, request.outcome, &note).await?;
     }

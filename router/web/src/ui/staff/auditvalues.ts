@@ -24,8 +24,9 @@ export function amountText(text: string): string {
   return amount ? money(amount.minor, amount.currency) : text;
 }
 
+const format = (number: number, options?: Intl.NumberFormatOptions) => number.toLocaleString(locale.value, options);
+
 function numberText(name: string, value: number, currency?: string): string {
-  const format = (number: number, options?: Intl.NumberFormatOptions) => number.toLocaleString(locale.value, options);
   if (currency && AMOUNTS.has(name)) return money(value, currency);
   if (name.endsWith('_bps')) return format(value / 10_000, { style: 'percent', maximumFractionDigits: 2 });
   if (name.endsWith('_ppm')) return format(value / 1_000_000, { style: 'percent', maximumFractionDigits: 4 });

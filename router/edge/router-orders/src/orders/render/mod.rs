@@ -255,6 +255,7 @@ impl OrdersState {
             parcel_lots: Some(billed_lots(order, &order.billed_with(at))),
             amount_due: combined.unwrap_or_else(|| order.amount_due(at)).get(),
             runners_up: runners_up(view),
+            etag: commerce::orders::actions::order_etag(view).into(),
             available_actions: available_actions(view, self.commerce.now_ms()),
         }
     }

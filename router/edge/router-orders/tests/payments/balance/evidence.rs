@@ -45,6 +45,24 @@ async fn write(site: &CardSite, who: &TestUser, text: &str) -> u16 {
 }
 
 #[tokio::test]
+async fn a_statement_does_not_replace_one_that_its_form_never_showed() {
+    let (site, _) = disputed_site().await;
+    let before = shown(&site).await["etag"].take();
+    for (text, status) in [("She signed", 204), ("She signed", 204), ("It arrived", 412)] {
+        let request = site
+            .edge
+            .request(Method::PUT, "orders/jar/chargebacks/statement", &site.seller);
+        let request = request.header("if-match", before.as_str().unwrap());
+        let response = request
+            .json(&json!({"chargeback": booked(&site).id, "text": text}))
+            .send()
+            .await;
+        assert_eq!(response.unwrap().status(), status, "{text}");
+    }
+    assert_eq!(shown(&site).await["statement"], "She signed");
+}
+
+#[tokio::test]
 async fn evidence_waits_for_the_statement_and_is_submitted_once_despite_a_lost_response() {
     let (site, ann) = disputed_site().await;
     assert_eq!(shown(&site).await["reason"], "fraudulent");

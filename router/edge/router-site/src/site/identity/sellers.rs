@@ -16,7 +16,7 @@ use router_audit::PersonalData;
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{EdgeCode, Problem, Problems},
         query,
         text::text_block,
@@ -53,6 +53,8 @@ pub(crate) struct SellerIdentityState {
     retained: Option<IdentityRevision>,
     /// When `retained` will be deleted.
     retained_until_ms: Option<u64>,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one.
+    etag: String,
 }
 
 async fn read_revision(
@@ -82,6 +84,7 @@ async fn render(cx: &Context, seller: &Id, status: &IdentityStatus) -> Result<Se
         retention_days: retention::days(cx, status),
         retained: read_revision(cx, seller, retained).await?,
         retained_until_ms: status.retained.as_ref().map(|retained| retained.until_ms),
+        etag: status.etag().into(),
     })
 }
 
@@ -107,17 +110,19 @@ pub(crate) async fn own(
 
 /// Submit the caller's legal identity for verification. Lots that have started keep the earlier one.
 #[utoipa::path(put, path = "/api/v1/me/seller-identity", tag = "site", request_body = LegalIdentity,
-    responses((status = 200, body = SellerIdentityState), Problems<401, 403, 409, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SellerIdentityState), Problems<401, 403, 409, 412, 422>))]
 pub(crate) async fn submit(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<LegalIdentity>,
 ) -> Result<axum::Json<SellerIdentityState>, Problem> {
     state.limits.check_command(&user)?;
     if !user.rights.has(Rights::SELLER) {
         return Err(Problem::reason(Reason::Auth).with_detail("requires the seller role"));
     }
-    changes::submit(&state.commerce, &user.id, parse_identity(&request)?).await?;
+    changes::submit_if(&state.commerce, &user.id, parse_identity(&request)?, &precondition).await?;
     read(&state.commerce, &user.id).await
 }
 
@@ -201,12 +206,13 @@ pub(crate) struct IdentityDecision {
 
 /// Verify or reject a seller's identity. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/seller-identities/{id}", tag = "site", request_body = IdentityDecision,
-    params(("id" = String, Path)),
-    responses((status = 200, body = SellerIdentityState), Problems<401, 403, 404, 409, 422>))]
+    params(("id" = String, Path), ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SellerIdentityState), Problems<401, 403, 404, 409, 412, 422>))]
 pub(crate) async fn decide(
     State(state): State<Arc<SiteState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<IdentityDecision>,
 ) -> Result<axum::Json<SellerIdentityState>, Problem> {
     state.require_operator(&user)?;
@@ -216,16 +222,21 @@ pub(crate) async fn decide(
         is_verified: request.verified,
         note: text_block("note", &request.note, MAX_NOTE_CHARS)?,
     };
-    let verb = if request.verified { "Verified" } else { "Rejected" };
-    let what = sentence!(
-        "{} revision {} of the identity of seller {}",
-        verb,
-        request.revision,
-        seller
-    );
+    let what = match request.verified {
+        true => sentence!(
+            "Verified revision {} of the identity of seller {}",
+            request.revision,
+            seller
+        ),
+        false => sentence!(
+            "Rejected revision {} of the identity of seller {}",
+            request.revision,
+            seller
+        ),
+    };
     let entry = state.audit.begin(&user, what, None).await?;
     entry
-        .finish(changes::decide(&state.commerce, &seller, decision).await)
+        .finish(changes::decide_if(&state.commerce, &seller, decision, &precondition).await)
         .await?;
     read(&state.commerce, &seller).await
 }

@@ -4,14 +4,14 @@ use super::bodies::{line, parse_details};
 use crate::site::SiteState;
 use auction::Currency;
 use axum::extract::State;
-use commerce_core::{ports::Consistency, site::SiteEdit};
+use commerce_core::site::{Site, SiteEdit, SiteSection};
 use commerce_identity::{IdentityField, IdentityRules, IdentitySettings, Revenue, Threshold, Trigger, validate};
 use router_auth::AuthUser;
 use router_core::{
     http::{
-        Json,
+        IfMatch, Json,
         problem::{Problem, Problems},
-        text::invalid,
+        text::{in_range, invalid},
     },
     seller_identity::LegalDetails,
     sentence,
@@ -148,12 +148,8 @@ impl SellerIdentityRules {
     }
 
     fn parse(&self) -> Result<IdentityRules, Problem> {
-        if self.grace_days > MAX_GRACE_DAYS {
-            return Err(invalid("grace_days", "at most 365"));
-        }
-        if self.retention_days > MAX_RETENTION_DAYS {
-            return Err(invalid("retention_days", "at most 7320"));
-        }
+        in_range("grace_days", self.grace_days, 0..=MAX_GRACE_DAYS)?;
+        in_range("retention_days", self.retention_days, 0..=MAX_RETENTION_DAYS)?;
         if self
             .private_fields
             .iter()
@@ -187,6 +183,10 @@ pub(crate) struct SiteIdentity {
     register_url: String,
     /// `null` if the site collects no identities.
     sellers: Option<SellerIdentityRules>,
+    /// Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    etag: Option<String>,
 }
 
 impl SiteIdentity {
@@ -196,6 +196,15 @@ impl SiteIdentity {
             footer_note: settings.footer_note.clone(),
             register_url: settings.register_url.clone(),
             sellers: settings.sellers.as_ref().map(SellerIdentityRules::of),
+            etag: None,
+        }
+    }
+
+    fn tagged(site: &Site) -> SiteIdentity {
+        let etag = Some(SiteSection::Identity.etag(site).into());
+        SiteIdentity {
+            etag,
+            ..SiteIdentity::of(&site.identity)
         }
     }
 
@@ -220,14 +229,6 @@ impl SiteIdentity {
     }
 }
 
-fn describe(trigger: &Trigger) -> &'static str {
-    match trigger {
-        Trigger::Never => "never",
-        Trigger::Always => "always",
-        Trigger::From(_) => "from a threshold",
-    }
-}
-
 /// Get the operator's details and the rules for sellers' identities. For operators and auditors.
 #[utoipa::path(get, path = "/api/v1/admin/site/identity", tag = "site",
     responses((status = 200, body = SiteIdentity), Problems<401, 403>))]
@@ -236,30 +237,26 @@ pub(crate) async fn get(
     AuthUser(user): AuthUser,
 ) -> Result<axum::Json<SiteIdentity>, Problem> {
     state.require_auditor(&user)?;
-    let site = commerce_core::site::refresh(&state.commerce, Consistency::Linearizable).await?;
-    Ok(axum::Json(SiteIdentity::of(&site.identity)))
+    let site = state.latest().await?;
+    Ok(axum::Json(SiteIdentity::tagged(&site)))
 }
 
 /// Replace the operator's details and the rules for sellers' identities. For operators. Recorded in the audit log.
 #[utoipa::path(put, path = "/api/v1/admin/site/identity", tag = "site", request_body = SiteIdentity,
-    responses((status = 200, body = SiteIdentity), Problems<401, 403, 422>))]
+    params(("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = SiteIdentity), Problems<401, 403, 412, 422>))]
 pub(crate) async fn put(
     State(state): State<Arc<SiteState>>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
     Json(request): Json<SiteIdentity>,
 ) -> Result<axum::Json<SiteIdentity>, Problem> {
     state.require_operator(&user)?;
     let settings = request.parse()?;
-    let what = match &settings.sellers {
-        None => sentence!("Saved the identity settings: sellers give no identity"),
-        Some(rules) => sentence!(
-            "Saved the identity settings: required {}, disclosed {}, grace {} days, retention {} days",
-            describe(&rules.require),
-            describe(&rules.disclose),
-            rules.grace_days,
-            rules.retention_days
-        ),
-    };
-    let site = state.edit(&user, SiteEdit::Identity(Box::new(settings)), what).await?;
-    Ok(axum::Json(SiteIdentity::of(&site.identity)))
+    let before = SiteIdentity::of(&state.latest().await?.identity);
+    let what = sentence!("Saved the identity settings").with_changes(&before, &SiteIdentity::of(&settings));
+    let site = state
+        .edit(&user, SiteEdit::Identity(Box::new(settings)), &precondition, what)
+        .await?;
+    Ok(axum::Json(SiteIdentity::tagged(&site)))
 }

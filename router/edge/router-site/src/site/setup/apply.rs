@@ -7,6 +7,7 @@ use commerce_core::{
     ports::Consistency,
     site::{MarketRules, SiteEdit},
 };
+use commerce_types::etag::Precondition;
 use router_auth::AuthUser;
 use router_core::{
     http::{
@@ -138,7 +139,8 @@ pub(crate) async fn post(
             if_revision: request.revision.unwrap_or(site.revision),
         };
         let what = sentence!("Applied the preset “{}” for an operator in {}", preset.name, country);
-        change.revision = state.edit(&user, edit, what).await?.revision;
+        let what = what.with_changes(&change.before, &change.after);
+        change.revision = state.edit(&user, edit, &Precondition::default(), what).await?.revision;
     }
     Ok(axum::Json(change))
 }
