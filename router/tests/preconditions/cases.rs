@@ -103,6 +103,9 @@ pub(super) async fn all(shop: &Shop) -> Vec<Case> {
     shop.act("bowl", &buyer, "confirm_delivery", "delivered").await;
     let report = json!({"kind": "auction", "id": "jar", "reason": "spam"});
     shop.ok(Method::POST, "reports", &buyer, report).await;
+    let limit = json!({"role": "seller", "currency": "KRW", "limit": 9, "reason": "New"});
+    let path = format!("admin/users/{}/exposure-limit", shop.seller.id);
+    shop.ok(Method::PUT, &path, &operator, limit).await;
     let mut cases = orders(shop, &operator, &buyer);
     cases.extend(own_records(shop, &buyer));
     cases.extend(site(&operator));

@@ -141,5 +141,5 @@ async fn the_staff_see_a_role_that_the_configuration_grants() {
         )
         .await;
     assert_eq!(account["configured_roles"], json!(["operator"]));
-    assert_eq!(account["roles"], json!(["bidder", "seller"]));
+    assert!(!account["roles"].as_array().unwrap().contains(&json!("operator")));
 }

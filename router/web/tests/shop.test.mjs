@@ -102,7 +102,9 @@ test('the studio asks for payment instructions and shipping rates before the fir
   await b.shot(page, 'shop-setup');
   await page.click(`${b.at('setup-dialog')} button[type=submit]`);
   await page.waitForSelector(b.at('setup-reminder'), { state: 'detached' });
-  assert.deepEqual(await post(seller, '/me/seller-settings', undefined, 'GET'), {
+  const { etag, ...settings } = await post(seller, '/me/seller-settings', undefined, 'GET');
+  assert.ok(etag);
+  assert.deepEqual(settings, {
     shipping: [{ currency: 'KRW', fee: 3_000, additional_fee: 0 }],
     payment_instructions: 'Test Bank 123-456',
   });

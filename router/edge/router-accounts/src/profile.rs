@@ -340,7 +340,7 @@ fn describe_roles(account: &Account, rights: Rights) -> Sentence {
         roles => roles.join(", "),
     };
     let what = sentence!("Set the roles of user {} to {}", account.id, names(rights));
-    what.with("previous_roles", names(account.rights))
+    what.with("previous_roles", names(Rights(account.rights.0 & !Rights::MEMBER.0)))
 }
 
 /// Set an account's roles or ban it. For operators, who cannot ban themselves. Recorded in the audit log.

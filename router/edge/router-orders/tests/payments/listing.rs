@@ -53,6 +53,16 @@ async fn a_lot_must_be_chargeable_when_it_is_created_or_edited() {
 }
 
 #[tokio::test]
+async fn a_refused_price_names_the_processors_bound() {
+    let site = CardSite::new().await;
+    for (price, bounds) in [(10, json!([50, null])), (100_000_000, json!([null, 99_999_999]))] {
+        let lot = with_fields(item("cup"), &json!({"start_price": price}));
+        let (_, problem) = site.send(Method::POST, "auctions", &site.seller, lot).await;
+        assert_eq!(json!([problem["minimum"], problem["limit"]]), bounds, "{problem}");
+    }
+}
+
+#[tokio::test]
 async fn a_lot_from_before_the_processor_cannot_be_relisted() {
     let site = CardSite::new().await;
     let earlier = TestEdge::over(site.edge.fake.clone(), options(), |ports| ports).await;

@@ -36,14 +36,14 @@ async fn a_setup_finishes_through_a_read_a_webhook_or_its_job() {
         let site = CardSite::new().await;
         let ann = site.edge.member("ann");
         let page = site.card_page(&ann).await;
-        assert_eq!(site.get("me/wallet", &ann).await, json!({}));
+        assert_eq!(site.get("me/wallet", &ann).await, json!({"etag": "none"}));
         let back = site.stripe.submit_page(&page, Card::Success).unwrap();
         assert_eq!(back, format!("{SITE_URL}/wallet?from=show"));
         assert_eq!(site.stored_card(), None);
         match trigger {
             "read" => {
                 let card = json!({"brand": "visa", "last4": "4242"});
-                assert_eq!(site.get("me/wallet", &ann).await, json!({"card": card}));
+                assert_eq!(site.get("me/wallet", &ann).await, json!({"card": card, "etag": "none"}));
             }
             "webhook" => site.deliver_webhooks().await,
             _ => site.skip(MINUTE_MS).await,
@@ -74,7 +74,7 @@ async fn an_old_page_neither_replaces_a_newer_card_nor_restores_a_removed_one() 
     let late_page = site.card_page(&ann).await;
     assert_eq!(
         site.ok(Method::DELETE, "me/wallet/card", &ann, json!({})).await,
-        json!({})
+        json!({"etag": "none"})
     );
     let late = site.submit_card(&late_page).await;
     for webhook in &webhooks {
@@ -84,7 +84,7 @@ async fn an_old_page_neither_replaces_a_newer_card_nor_restores_a_removed_one() 
     for _ in 0..2 {
         site.skip(10 * MINUTE_MS).await;
     }
-    assert_eq!(site.get("me/wallet", &ann).await, json!({}));
+    assert_eq!(site.get("me/wallet", &ann).await, json!({"etag": "none"}));
     assert_eq!(
         (site.is_attached(&new).await, site.is_attached(&late).await),
         (false, false)
@@ -155,7 +155,10 @@ async fn an_address_needs_no_processor_and_the_export_shows_the_wallet() {
         (&wallet, &json!({"status": "none"}))
     );
     let rest = shop.ok(Method::DELETE, "me/wallet/address", &ann, json!({})).await;
-    assert_eq!(rest, json!({"card": {"brand": "visa", "last4": "4242"}}));
+    assert_eq!(
+        rest,
+        json!({"card": {"brand": "visa", "last4": "4242"}, "etag": "none"})
+    );
 }
 
 #[tokio::test]

@@ -37,7 +37,8 @@ async fn a_higher_shipping_rate_is_accepted_and_capped_and_a_started_lot_keeps_i
     let seller = &shop.seller;
     set(&shop, json!({"fees": rules(2_000)})).await;
     let log = audit_log(&shop.edge, "").await;
-    assert!(log[0].ends_with("processing fee 290 bps, KRW minimum 200 fixed 50 shipping cap 2000"));
+    assert!(log[0].contains(r#""max_shipping":2000"#), "{log:?}");
+    assert!(log[0].contains("fees.processing_bps: null → 290"), "{log:?}");
     // A client that does not know the rules keeps them.
     set(&shop, json!({"fees": null, "name": "Kiln"})).await;
     assert_eq!(

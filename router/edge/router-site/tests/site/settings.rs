@@ -39,6 +39,23 @@ async fn invalid_settings_name_their_field_and_change_nothing() {
 }
 
 #[tokio::test]
+async fn a_refusal_names_the_bound_and_the_field_of_a_wrong_type() {
+    let shop = Shop::new().await;
+    for (changes, expected) in [
+        (json!({"name": " "}), json!(["name", 1, null])),
+        (json!({"commission_bps": 5_001}), json!(["commission_bps", null, 5_000])),
+        (json!({"currencies": vec!["KRW"; 31]}), json!(["currencies", null, 30])),
+        (json!({"currencies": ["KRW", 7]}), json!(["currencies[1]", null, null])),
+    ] {
+        let (_, problem) = try_set(&shop, changes).await;
+        assert_eq!(
+            json!([problem["field"], problem["minimum"], problem["limit"]]),
+            expected
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
     let shop = Shop::new().await;
     set(&shop, json!({"name": "Kiln", "commission_bps": 800})).await;
@@ -52,8 +69,8 @@ async fn a_change_is_replicated_and_audited_and_an_outdated_one_is_refused() {
     assert_eq!(
         log,
         [
-            "olga: Saved the site settings: commission 800 bps, selling open (refused)",
-            "olga: Saved the site settings: commission 800 bps, selling open"
+            r#"olga: Saved the site settings [name: "Kiln" → "Other"] (refused)"#,
+            r#"olga: Saved the site settings [commission_bps: null → 800; name: "Rushroom" → "Kiln"]"#
         ]
     );
 }
