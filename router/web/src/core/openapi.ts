@@ -1487,7 +1487,10 @@ export interface paths {
         };
         /** Get any account. For operators and auditors. Recorded in the audit log. */
         get: operations["getAdminUser"];
-        /** Set an account's roles or ban it. For operators. Recorded in the audit log. */
+        /**
+         * Set an account's roles or ban it. For operators, who cannot ban themselves. Recorded in the audit log.
+         * @description A ban ends the user's sessions and shows, and cancels their open auctions and unpaid sales. The user sees its reason.
+         */
         put: operations["putAdminUser"];
         post?: never;
         delete?: never;
@@ -2049,7 +2052,10 @@ export interface paths {
          *     shares.
          */
         get: operations["getAuctionMedia"];
-        /** Reorder an item's images and videos. For the seller. */
+        /**
+         * Reorder an item's images and videos. For the seller.
+         * @description `If-Match` takes the list's `etag`. It is checked just before the change, so two simultaneous requests can both pass.
+         */
         put: operations["putAuctionMedia"];
         /**
          * Start uploading an image (JPEG, PNG, GIF, WebP, HEIC, AVIF; 100 MB, 250 megapixels, 32,766 pixels a side) or a video
@@ -2237,6 +2243,27 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/auctions/{id}/reserve": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * Get an auction's reserve, in any phase. For its seller only, and not for staff.
+         * @description An edit replaces the whole definition. To keep the reserve, get the auction and then its reserve, and send `amount`
+         *     back as `reserve`.
+         */
+        get: operations["getAuctionReserve"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/auctions/{id}/resume": {
         parameters: {
             query?: never;
@@ -2373,6 +2400,43 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/api/v1/auctions/{id}/stream/allow-keys": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /** Let the encoders that were replaced or stopped publish again. For the seller. */
+        post: operations["postAuctionStreamAllowKeys"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auctions/{id}/stream/stop": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        put?: never;
+        /**
+         * Stop the video of an auction or show, whichever studio or encoder sends it. For the seller.
+         * @description That broadcast cannot reconnect, and an encoder's key gets `replaced` until it is allowed again.
+         */
+        post: operations["postAuctionStreamStop"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/api/v1/auth/guest": {
         parameters: {
             query?: never;
@@ -2386,10 +2450,30 @@ export interface paths {
          * Issue a guest token. A request with a valid guest token renews it for the same guest.
          * @description The role `seller` needs `auth.guest_sellers`. A guest who gives no name gets a generated one, such as `Otter482135`.
          *
-         *     The guest's id starts with `guest-` and holds 14 characters of the name, or 20 ASCII letters and digits. Viewers who
-         *     have seen none of the guest's chat messages see a longer name shortened.
+         *     The guest's id starts with `guest-`. Look the name up with `GET /api/v1/users`.
          */
         post: operations["postAuthGuest"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/auth/guest/cookie": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get?: never;
+        /**
+         * Store a browser's guest tokens in an `HttpOnly` cookie, which outlasts Safari's deletion of Web Storage.
+         * @description Invalid tokens are left out. Without any, the cookie is deleted. It works only from the site's own origin.
+         */
+        put: operations["putAuthGuestCookie"];
+        /** Read the valid guest tokens from the browser's cookie. It is a `POST`, so that no cache stores the response. */
+        post: operations["postAuthGuestCookie"];
         delete?: never;
         options?: never;
         head?: never;
@@ -2423,8 +2507,9 @@ export interface paths {
         get?: never;
         put?: never;
         /**
-         * Exchange a refresh token for an access token and a new refresh token. Reusing an old one ends the session, except
-         *     within 30 seconds, so that a lost response can be retried.
+         * Exchange a refresh token for an access token and a new refresh token.
+         * @description After a lost response, send the same token again. That works until its successor has been used, or for 30 seconds
+         *     with the token of a login. A retry after 30 seconds voids the lost token. Any other old token ends the session.
          */
         post: operations["postAuthRefresh"];
         delete?: never;
@@ -2678,13 +2763,16 @@ export interface paths {
         };
         /**
          * List the caller's activities, newest first. An inbox keeps 200 to 300 of them.
-         * @description Nobody is notified of their own action on an order, and an activity never holds a message's text, a name or an
-         *     address. An order has one entry for its wins, one for its messages, and one for the payments that its seller must
-         *     act on. A newer one replaces it, under a new number. An account that claims a guest gets the guest's unread and
-         *     later activities.
+         * @description Nobody is notified of their own action on an order, except by a receipt or a refund. An activity never holds a
+         *     message's text, a name or an address. An account that claims a guest gets the guest's unread and later activities.
          *
-         *     Being outbid, the start of a lot and a followed seller going live reach open pages and devices, but are neither
-         *     listed nor e-mailed.
+         *     An activity reports one occasion, such as one refund with its own amount, and never changes. The exceptions follow
+         *     something that is still going on: an order has one entry for its wins, one for its messages, and one for each kind
+         *     of task, and a show has one for its start. A newer one replaces it, under a new number.
+         *
+         *     A bidder who left a maximum or a pre-bid and did not win gets `lot_lost`, `reserve_not_met` or `lot_canceled`. So
+         *     does the leader of a lot that did not sell. Being outbid, the start of a watched auction and a followed seller going
+         *     live reach open pages and devices, but are neither listed nor e-mailed.
          */
         get: operations["getMeActivity"];
         put?: never;
@@ -3409,8 +3497,10 @@ export interface paths {
         };
         /**
          * Export all of the caller's sales as CSV. If a read fails, the response is aborted instead of truncated.
-         * @description Amounts are in major units, and times in UTC. `refunded` is all that the buyer was granted back. `payout` is what
-         *     the provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
+         * @description Amounts are in major units, and times in UTC. `price`, `shipping_fee`, `tax` and `total` describe the order in any
+         *     state. The other amounts add up to the ledger: `paid` is before refunds, `refunded` is all that the buyer was granted
+         *     back, `net_tax` is after refunds, and only a paid sale that has not ended has a `commission`. `payout` is what the
+         *     provider pays for the lot, after refunds, the commission and the processing fee, and before any debt.
          *
          *     An apostrophe precedes text that a spreadsheet would evaluate or convert, such as `=1+1` or `04524`. Some programs
          *     show it, so prefer the workbook for spreadsheets and labels.
@@ -4426,6 +4516,7 @@ export interface paths {
         /**
          * Replace a show's title, description, announced start and bidder level, and its category if one is given.
          * @description A new `bidder_level` does not change the lots in the queue. It applies to lots that are added or relisted later.
+         *     `If-Match` takes the show's `etag`.
          */
         put: operations["putShow"];
         post?: never;
@@ -4594,12 +4685,13 @@ export interface paths {
             cookie?: never;
         };
         get?: never;
-        /** Reorder a show's queue. */
+        /** Reorder a show's queue. `If-Match` takes the show's `queue_etag`. */
         put: operations["putShowLots"];
         /**
          * Add a draft to a show's queue. From then on only the show can start it.
          * @description Starting the draft directly then fails with `in_show`. A show has at most 1,000 lots, closed ones included
-         *     (`show_full`). The lot's `number` is one more than the show's highest.
+         *     (`show_full`). A new lot's `number` is one more than the show's highest. A draft that has left a show keeps its
+         *     number or label. If this show already uses that, the lot gets a label with a suffix, such as `4-2`.
          */
         post: operations["postShowLots"];
         delete?: never;
@@ -4638,6 +4730,7 @@ export interface paths {
          * Set or clear the label of a waiting lot. Its pre-bids stand.
          * @description A label has up to 12 letters, digits, spaces and `- . / _`, and starts with a letter or digit. It fails with
          *     `label_taken` if another item of the show is called the same, ignoring case. The lot's order has it as `lot_label`.
+         *     `If-Match` takes the show's `queue_etag`.
          */
         put: operations["putShowLotLabel"];
         post?: never;
@@ -4825,6 +4918,27 @@ export interface paths {
          *     and their lots.
          */
         post: operations["postShowRehearsal"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
+    "/api/v1/shows/{id}/reserves": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        /**
+         * List the reserves of a show's waiting, running and unsold lots. For its seller only, and not for staff.
+         * @description It is meant for display, and omits a reserve that cannot be read during a rolling upgrade. Before an edit, use
+         *     `GET /api/v1/auctions/{id}/reserve`, which fails instead.
+         */
+        get: operations["getShowReserves"];
+        put?: never;
+        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -5301,7 +5415,10 @@ export interface paths {
         /** Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1). */
         get: operations["getWhip"];
         put?: never;
-        /** Publish the seller's stream (WHIP). */
+        /**
+         * Publish the seller's stream (WHIP).
+         * @description A new broadcast or stream key replaces the current one, whose offers then get 409 `replaced`.
+         */
         post: operations["postWhip"];
         delete?: never;
         options?: never;
@@ -5805,6 +5922,16 @@ export interface components {
         Account: {
             /** @description The reason for the ban, if the account is banned. */
             blocked?: string | null;
+            /**
+             * @description The roles that the nodes' configuration grants besides `roles`, and that no request can remove. Only in the
+             *     staff's view.
+             */
+            configured_roles?: string[];
+            /**
+             * @description Send it as `If-Match` with a change of the name, the handle, the roles or the ban, to get 412 if any of them has
+             *     changed since.
+             */
+            etag: string;
             /** @description The unique handle. The profile page is at `/u/{handle}`. */
             handle?: string | null;
             id: string;
@@ -5877,7 +6004,7 @@ export interface components {
             order_messages: components["schemas"]["OrderMessage"][];
             /** @description The photos of those messages. */
             order_photos: components["schemas"]["ExportedPhoto"][];
-            /** @description Newest first. */
+            /** @description Purchases and sales, newest first. Each offer of a lot is a row. */
             orders: components["schemas"]["SaleRecord"][];
             payout_account: components["schemas"]["PayoutAccount"];
             /** @description The pre-bids on auctions that have not opened. */
@@ -6537,6 +6664,8 @@ export interface components {
             change_delay_ms: number;
             /** @description Whether the site pays by bank file. */
             enabled: boolean;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. */
+            etag?: string;
         };
         /** @description A bank file with its transfers. */
         BankFile: {
@@ -6930,6 +7059,8 @@ export interface components {
         ChargeStatus: "pending" | "page_open" | "failed";
         /** @description An inquiry or a chargeback. It concerns all lots of its payment. */
         ChargebackDetails: {
+            /** @description Send it as `If-Match` with a statement, to get 412 instead of overwriting a newer one. */
+            etag: string;
             /**
              * Format: int64
              * @description The bank's deadline.
@@ -7679,6 +7810,11 @@ export interface components {
         EncoderStatus: {
             /** @description Whether the video is not H.264, so that the stream cannot be served as HLS. */
             codec_unfit_for_hls: boolean;
+            /**
+             * @description Whether an encoder that was replaced or stopped is refused until the seller allows it. Absent if none is, or while
+             *     another encoder is live.
+             */
+            has_stopped_keys?: boolean | null;
             /** @description Whether a recent keyframe request (PLI) got no response. Harmless with a short keyframe interval. */
             ignores_keyframe_requests: boolean;
             /**
@@ -7856,6 +7992,8 @@ export interface components {
              */
             charge_limit: number;
             currency: string;
+            /** @description Send it as `If-Match` with a limit, to get 412 instead of overwriting a newer one. */
+            etag: string;
             /**
              * Format: int64
              * @description The total of the lots that are not charged because of this limit.
@@ -8164,6 +8302,8 @@ export interface components {
         };
         /** @description An item's images and videos. */
         Gallery: {
+            /** @description The seller's `If-Match` for a new order. */
+            etag?: string | null;
             /** @description In display order. */
             items: components["schemas"]["ItemMedia"][];
             /** @description When its seller lists a copy of a lot that has no `items`, those of its original. */
@@ -8176,7 +8316,10 @@ export interface components {
         };
         /** @description The gateway may admit the client. */
         GatewayGrant: {
-            /** @description Whether the show or auction has a publisher, which may be this gateway. */
+            /**
+             * @description Whether the show or auction has a publisher, which may be this gateway. Also true while this key's stream is
+             *     stopped, so that the gateway waits.
+             */
             live: boolean;
         };
         /** @description What the gateway knows about a connected encoder, for its seller's studio. */
@@ -8224,6 +8367,19 @@ export interface components {
             expires_at_ms: number;
             token: string;
             user: components["schemas"]["User"];
+        };
+        /** @description A browser's guest tokens. */
+        GuestTokens: {
+            /**
+             * @description The token of the guest who bids.
+             * @default null
+             */
+            bidder: string | null;
+            /**
+             * @description The token of the guest who sells.
+             * @default null
+             */
+            seller: string | null;
         };
         /** @description A handle and its owner. */
         Handle: {
@@ -8341,7 +8497,7 @@ export interface components {
              * @description What happened. Later releases may add kinds, so a client must accept an unknown one.
              * @enum {string}
              */
-            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "work_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "return_accepted" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected";
+            kind: "show_scheduled" | "show_started" | "show_rescheduled" | "show_canceled" | "dispute_queued" | "work_queued" | "won" | "payment_due" | "offered" | "payment_declined" | "payment_rejected" | "payment_confirmed" | "receipt" | "shipped" | "delivered" | "refunded" | "pre_bid_discarded" | "sold" | "payout_account_needed" | "payment_reported" | "payment_received" | "address_changed" | "paid_out" | "payout_returned" | "bank_account_changed" | "chargeback" | "payment_held" | "canceled" | "message" | "dispute_opened" | "dispute_resolved" | "refund_offered" | "refund_offer_declined" | "withdrawal_receipt" | "buyer_canceled" | "return_requested" | "return_shipped" | "return_arrived" | "return_closed" | "return_accepted" | "identity_required" | "identity_overdue" | "identity_verified" | "identity_rejected" | "application_approved" | "application_rejected" | "lot_due" | "lot_lost" | "reserve_not_met" | "lot_canceled";
             /**
              * Format: int64
              * @description The number of further lots that it is about.
@@ -9664,7 +9820,7 @@ export interface components {
             combined: string[];
             /**
              * Format: int64
-             * @description The operator's share of `amount`, which the seller pays.
+             * @description The operator's share of `amount`, which the seller pays once the buyer has paid. 0 if the sale has ended.
              */
             commission: number;
             /**
@@ -9915,6 +10071,11 @@ export interface components {
             amount_due: number;
             available_actions: components["schemas"]["AvailableAction"][];
             charge?: components["schemas"]["OrderCharge"] | null;
+            /**
+             * @description Send it as `If-Match` with an action, to get 412 if the lot's state, refunds, return, address or shipment have
+             *     changed since.
+             */
+            etag: string;
             /** @description This lot and those that ship with it. */
             lots: components["schemas"]["OrderLot"][];
             /** @description The lots that `parcel` covers, in the order in which they were won. */
@@ -10047,6 +10208,11 @@ export interface components {
         OrderRating: {
             /** @description Empty if the buyer gave none, or has erased their account. */
             comment: string;
+            /**
+             * @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. A first rating sends
+             *     `none`.
+             */
+            etag: string;
             lot: components["schemas"]["OrderLink"];
             /**
              * Format: int64
@@ -10184,6 +10350,19 @@ export interface components {
         OwnPreBids: {
             /** @description Grouped by show, in the order of its queue. */
             items: components["schemas"]["OwnPreBid"][];
+        };
+        /** @description An auction's reserve, as its seller sees it. */
+        OwnReserve: {
+            /**
+             * Format: int64
+             * @description In minor units. `null` if the auction has no reserve.
+             */
+            amount: number | null;
+            /**
+             * Format: int64
+             * @description The final price of an auction that had a bid, and closed unsold because of its reserve.
+             */
+            top_bid?: number;
         };
         /** @description Each list has live shows, and then upcoming ones by start time. */
         OwnShows: {
@@ -10390,6 +10569,10 @@ export interface components {
             payout_countries?: string[] | null;
             /** @description How the site pays its sellers, if it does. */
             payouts?: components["schemas"]["PayoutMethod"];
+            /** @description Those limits for each of the `currencies`. */
+            price_limits?: {
+                [key: string]: components["schemas"]["PriceLimits"];
+            };
             provider: components["schemas"]["PaymentProviderName"];
             /** @description Whether buyers can save a card. Otherwise they pay on a payment page. Absent without a card processor. */
             saves_cards?: boolean;
@@ -10772,13 +10955,20 @@ export interface components {
             /** @description `open` (unpaid), `held` (paid), `settled` (delivered) or `free` (ended). */
             stage: string;
         };
+        /** @description The prices that the card processor can charge in one currency, in minor units. */
+        PriceLimits: {
+            /** Format: int64 */
+            maximum: number;
+            /** Format: int64 */
+            minimum: number;
+        };
         /** @description An RFC 9457 problem. */
         Problem: {
             /**
              * @description Which rule refused, where several share a `code` and a `field`. Later releases add values.
              * @enum {string}
              */
-            cause?: "refund_limit" | "no_debt" | "debt_by_staff" | "payout_in_flight" | "payout_too_large" | "erase_debt" | "erase_balance" | "erase_payment" | "erase_unsettled" | "tax_unknown" | "tax_differs" | "too_many_photos" | "reserved_for_bidders" | "token_expired";
+            cause?: "refund_limit" | "no_debt" | "debt_by_staff" | "payout_in_flight" | "payout_too_large" | "erase_debt" | "erase_balance" | "erase_payment" | "erase_unsettled" | "tax_unknown" | "tax_differs" | "too_many_photos" | "reserved_for_bidders" | "token_expired" | "erase_leading" | "own_account";
             /** @description The stable error code. */
             code: string;
             /** @description Details for developers. */
@@ -10789,9 +10979,14 @@ export interface components {
             ko: string;
             /**
              * Format: int64
-             * @description The largest amount, count or length that would have been accepted.
+             * @description The largest amount, count or length that would have been accepted, in the unit of `field`.
              */
             limit?: number | null;
+            /**
+             * Format: int64
+             * @description The smallest amount, count or length that would have been accepted. It is 1 for a required text that is empty.
+             */
+            minimum?: number | null;
             /**
              * Format: int32
              * @description For `busy`: milliseconds to wait before retrying with the same id.
@@ -11379,6 +11574,8 @@ export interface components {
              * @description The number of reports.
              */
             count: number;
+            /** @description Send it as `If-Match` with the decision, to get 412 instead of closing reports that you have not seen. */
+            etag?: string;
             /** Format: int64 */
             first_ms: number;
             id: string;
@@ -11666,11 +11863,41 @@ export interface components {
              * @description 1 for the winner, and one more for each second-chance offer.
              */
             offer: number;
+            /**
+             * Format: int64
+             * @description What the buyer was charged or has paid, before refunds.
+             */
+            paid?: number;
+            /**
+             * Format: int64
+             * @description When the payment arrived, in Unix milliseconds.
+             */
+            paid_ms?: number | null;
             seller: string;
+            /**
+             * Format: int64
+             * @description This lot's share of the shipping fee. 0 before checkout.
+             */
+            shipping_fee?: number;
             state: components["schemas"]["OrderState"];
+            /**
+             * Format: int64
+             * @description The tax on the price and the shipping fee, whether they include it or not.
+             */
+            tax?: number;
             title: string;
             /** @description The current or last buyer. */
             to: string;
+            /**
+             * Format: int64
+             * @description The price, the shipping fee and any tax on top of them.
+             */
+            total?: number;
+            /**
+             * Format: int64
+             * @description All that the buyer was granted back, in part or in full.
+             */
+            total_refunded?: number;
         };
         /** @description How a sale is taxed. The amount depends on the buyer's address. */
         SaleTax: {
@@ -11777,6 +12004,8 @@ export interface components {
         /** @description A seller's public profile. */
         Seller: {
             bio: string;
+            /** @description The owner sends it as `If-Match` with a new `bio`, to get 412 instead of overwriting a newer one. */
+            etag: string;
             /** Format: int64 */
             followers: number;
             /** @description Whether the caller follows this seller. */
@@ -11798,6 +12027,11 @@ export interface components {
              * @description When it was submitted or decided, in Unix milliseconds.
              */
             changed_ms: number;
+            /**
+             * @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Without an
+             *     application, send `none`.
+             */
+            etag: string;
             /** @description What the user wrote. Empty if an operator decided without being asked. */
             message: string;
             /** @description The user's name when the application was made. */
@@ -11826,6 +12060,8 @@ export interface components {
             block?: components["schemas"]["BalanceBlock"] | null;
             /** @description Each currency in which the seller has a ledger, by its code. */
             currencies: components["schemas"]["CurrencyBalance"][];
+            /** @description Staff send it as `If-Match` with an action, to get 412 if a colleague has taken one since. */
+            etag: string;
             hold?: components["schemas"]["BalanceHold"] | null;
             /**
              * Format: int64
@@ -11891,6 +12127,8 @@ export interface components {
              * @description The end of the grace period, if it is running.
              */
             due_ms?: number | null;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. */
+            etag: string;
             in_force?: components["schemas"]["IdentityRevision"] | null;
             latest?: components["schemas"]["IdentityRevision"] | null;
             /** @description Whether only a trader's identity is accepted, because the seller has reached the threshold for disclosure. */
@@ -12000,6 +12238,8 @@ export interface components {
              *     a request.
              */
             capped_shipping?: components["schemas"]["ShippingRate"][] | null;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             /** @description How to pay the seller directly, such as a bank account. Buyers see it after checkout. */
             payment_instructions: string;
             /** @description The sender on packing slips. A request without it keeps it, and an empty one removes it. */
@@ -12603,6 +12843,8 @@ export interface components {
              * @description When the show ended, in Unix milliseconds.
              */
             ended_at_ms?: number | null;
+            /** @description The `If-Match` for an edit of the show's details. */
+            etag?: string | null;
             /** @description Show id. */
             id: string;
             /** @description The lot that was started most recently. Send it as `after` to start the next one. */
@@ -12616,6 +12858,8 @@ export interface components {
             lots: components["schemas"]["Lot"][];
             /** @description The lifecycle phase. */
             phase: components["schemas"]["ShowPhase"];
+            /** @description The `If-Match` for a change of the queue's order or of a label. */
+            queue_etag?: string | null;
             /** @description `true` for a private rehearsal, in which nothing is sold. Absent for any other show. */
             rehearsal?: boolean | null;
             /** @description The seller's user id. */
@@ -12712,6 +12956,13 @@ export interface components {
             parcels_to_ship: number;
             totals: components["schemas"]["RecapTotal"][];
         };
+        /** @description The reserves of a show's lots. */
+        ShowReserves: {
+            /** @description By auction id. Lots without a reserve are absent, and so are those that were sold or cancelled. */
+            lots: {
+                [key: string]: components["schemas"]["OwnReserve"];
+            };
+        };
         /** @description A show's time zone and repetition. */
         ShowSchedule: {
             /** @description It becomes false when next week's show is created, which then has it. */
@@ -12771,6 +13022,8 @@ export interface components {
             document: components["schemas"]["DocumentName"];
             /** @description The English text, or empty. */
             en: string;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. */
+            etag: string;
             /** @description The Korean text, or empty. */
             ko: string;
             /**
@@ -12798,6 +13051,8 @@ export interface components {
         };
         /** @description The operator's business details, and the rules for sellers' identities. All of it is public. */
         SiteIdentity: {
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             /** @description Further text for the footer, such as the hosting provider's name. */
             footer_note?: string;
             operator?: components["schemas"]["LegalDetails"] | null;
@@ -12849,6 +13104,8 @@ export interface components {
              * @description How long staff have to decide a contested return. The default is 30.
              */
             decision_days?: number;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             /**
              * Format: int32
              * @description How long the seller has to refund or contest a return that has arrived.
@@ -12898,6 +13155,8 @@ export interface components {
             commission_bps?: number | null;
             /** @description The ISO 4217 codes of new lots, with the studio's default first. Empty allows any. */
             currencies: string[];
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             fees?: components["schemas"]["SiteFees"] | null;
             headline?: components["schemas"]["SiteHeadline"] | null;
             name: string;
@@ -12912,6 +13171,8 @@ export interface components {
         SiteShipping: {
             /** @description Without it, a seller's standard rate applies everywhere, and the other fields have no effect. */
             enabled: boolean;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             /** @description No seller ships there. */
             excluded_countries: string[];
             /** @description Where a seller's standard rate applies. Any other country needs a zone of the seller's. Empty for everywhere. */
@@ -12959,6 +13220,8 @@ export interface components {
             commission_rate_ppm?: number;
             /** @description Whether the lots that open now are taxed. */
             enabled: boolean;
+            /** @description Send it as `If-Match` with a change, to get 412 instead of overwriting a newer one. Ignored in a request's body. */
+            etag?: string;
             /** @description Whether prices and shipping fees include the tax. */
             inclusive: boolean;
             liability: components["schemas"]["TaxLiability"];
@@ -13402,11 +13665,11 @@ export interface components {
             tax_owed: number;
         };
         /**
-         * @description How the user is told of one topic. A channel that cannot be chosen is `null`. In a change, it stays as it is.
+         * @description How the user is told of one topic. In a change, a channel that is `null` stays as it is.
          *
          *     The topics are `payments` (what the user owes, and second-chance offers), `purchases` (receipts, shipments, refunds
-         *     and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of saved shows), `following` and `staff`. Every
-         *     channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`. `bids` has no e-mail.
+         *     and returns), `sales`, `messages`, `disputes`, `bids`, `reminders` (of shows and lots), `following` and `staff`.
+         *     Every channel is on by default, except push for `sales`, and e-mail for `reminders` and `following`.
          *     A change of the bank account is sent on every channel, and the receipt of a withdrawal is always e-mailed.
          *     The kinds `won`, `payment_confirmed`, `sold` and `paid_out` are never e-mailed.
          */
@@ -13497,7 +13760,7 @@ export interface components {
             muted?: string[];
             /** @description The lots among the user's last ten purchases that were second-chance offers in the last 30 days. */
             offers: string[];
-            /** @description The reminders that were sent in that time, newest first. */
+            /** @description The reminders that were sent in that time and whose lots have not closed, newest first. */
             reminders: components["schemas"]["LotReminder"][];
             /** @description The shows that the user has saved, some of which may have ended. */
             saved_shows?: string[];
@@ -13560,7 +13823,8 @@ export interface components {
             amount: number;
             /**
              * Format: int64
-             * @description Since when some amount has waited for this step, in Unix milliseconds.
+             * @description Since when some amount has waited for this step, in Unix milliseconds. For `release_hold`, the time of the hold
+             *     or the ban.
              */
             since_ms: number;
             step: components["schemas"]["WaitingStep"];
@@ -13627,6 +13891,8 @@ export interface components {
         Wallet: {
             address?: components["schemas"]["ShippingAddress"];
             card?: components["schemas"]["SavedCard"];
+            /** @description Send it as `If-Match` with a change of the address, to get 412 instead of overwriting a newer one. */
+            etag: string;
         };
         /** @description Whether to watch an auction. */
         Watch: {
@@ -16577,7 +16843,9 @@ export interface operations {
                 /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
                 offer?: number;
             };
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -16630,6 +16898,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -16903,7 +17180,9 @@ export interface operations {
     postAdminReportResolve: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 case: string;
             };
@@ -16942,6 +17221,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -17124,7 +17412,9 @@ export interface operations {
     putAdminSellerApplication: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -17165,6 +17455,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -17312,7 +17611,9 @@ export interface operations {
     putAdminSellerIdentitie: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -17362,6 +17663,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -17953,7 +18263,9 @@ export interface operations {
     putAdminSite: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -17992,6 +18304,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18069,7 +18390,9 @@ export interface operations {
     putAdminSiteDocument: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 document: string;
             };
@@ -18117,6 +18440,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Precondition Failed */
+            412: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Payload Too Large */
             413: {
                 headers: {
@@ -18149,7 +18481,9 @@ export interface operations {
     deleteAdminSiteDocument: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 document: string;
             };
@@ -18186,6 +18520,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18254,7 +18597,9 @@ export interface operations {
     putAdminSiteIdentity: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -18284,6 +18629,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18546,7 +18900,9 @@ export interface operations {
     putAdminSiteReturns: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -18585,6 +18941,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18662,7 +19027,9 @@ export interface operations {
     putAdminSiteShipping: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -18701,6 +19068,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -18778,7 +19154,9 @@ export interface operations {
     putAdminSiteTax: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -18817,6 +19195,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -19718,7 +20105,9 @@ export interface operations {
     putAdminUser: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -19766,6 +20155,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Precondition Failed */
+            412: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Unprocessable Entity */
             422: {
                 headers: {
@@ -19791,6 +20189,7 @@ export interface operations {
             query?: never;
             header?: {
                 "Idempotency-Key"?: string;
+                "If-Match"?: string;
             };
             path: {
                 id: string;
@@ -19832,6 +20231,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -19996,7 +20404,9 @@ export interface operations {
     putAdminUserExposureLimit: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -20046,6 +20456,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -22120,7 +22539,9 @@ export interface operations {
     putAuctionMedia: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -22161,6 +22582,15 @@ export interface operations {
             };
             /** @description Not Found */
             404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -22968,6 +23398,82 @@ export interface operations {
             };
         };
     };
+    getAuctionReserve: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["OwnReserve"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postAuctionResume: {
         parameters: {
             query?: never;
@@ -23436,6 +23942,154 @@ export interface operations {
             };
         };
     };
+    postAuctionStreamAllowKeys: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAuctionStreamStop: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Service Unavailable */
+            503: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
     postAuthGuest: {
         parameters: {
             query?: never;
@@ -23474,6 +24128,75 @@ export interface operations {
                 };
                 content: {
                     "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    putAuthGuestCookie: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: {
+            content: {
+                "application/json": components["schemas"]["GuestTokens"];
+            };
+        };
+        responses: {
+            /** @description No Content */
+            204: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content?: never;
+            };
+            /** @description Unprocessable Entity */
+            422: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    postAuthGuestCookie: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["GuestTokens"];
                 };
             };
             /** @description Any other error, identified by `code`. */
@@ -24312,7 +25035,9 @@ export interface operations {
     putMe: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -24342,6 +25067,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -24798,7 +25532,9 @@ export interface operations {
     putMeBankAccount: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -24837,6 +25573,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -25718,7 +26463,9 @@ export interface operations {
     putMeHandle: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -25766,6 +26513,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -26709,7 +27465,9 @@ export interface operations {
     putMeProfile: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -26737,6 +27495,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27460,7 +28227,9 @@ export interface operations {
     putMeSellerApplication: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -27499,6 +28268,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27576,7 +28354,9 @@ export interface operations {
     putMeSellerIdentity: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -27615,6 +28395,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27683,7 +28472,9 @@ export interface operations {
     putMeSellerSettings: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -27713,6 +28504,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27837,7 +28637,9 @@ export interface operations {
     putMeWalletAddress: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -27867,6 +28669,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -27906,7 +28717,9 @@ export interface operations {
     deleteMeWalletAddress: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path?: never;
             cookie?: never;
         };
@@ -27932,6 +28745,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -28261,6 +29083,7 @@ export interface operations {
             };
             header?: {
                 "Idempotency-Key"?: string;
+                "If-Match"?: string;
             };
             path: {
                 id: string;
@@ -28329,6 +29152,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -28529,7 +29361,9 @@ export interface operations {
                 /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
                 offer?: number;
             };
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -28593,6 +29427,15 @@ export interface operations {
                     "application/problem+json": components["schemas"]["Problem"];
                 };
             };
+            /** @description Precondition Failed */
+            412: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
             /** @description Unprocessable Entity */
             422: {
                 headers: {
@@ -28636,6 +29479,7 @@ export interface operations {
             query?: never;
             header?: {
                 "Idempotency-Key"?: string;
+                "If-Match"?: string;
             };
             path: {
                 id: string;
@@ -28686,6 +29530,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -29541,7 +30394,9 @@ export interface operations {
                 /** @description The offer's number. By default, a buyer's own latest offer, and for anyone else the latest of all. */
                 offer?: number;
             };
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -29600,6 +30455,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -30346,13 +31210,20 @@ export interface operations {
             query?: {
                 /**
                  * @description Words or word prefixes of the title, the seller's name and the description, or Korean initial consonants.
-                 *     Without it, only shows are listed.
+                 *     Without it or a price filter, only shows are listed.
                  */
                 q?: string;
                 /** @description Only the shows of this category, and their lots. */
                 category?: string;
                 /** @description Only the upcoming shows that start at this Unix time in milliseconds or later, and their lots. */
                 from_ms?: number;
+                /** @description `live` or `scheduled`. A queued lot counts as scheduled. */
+                state?: string;
+                /** @description Only lots and auctions in this currency. A show has no price, so this, `min` and `max` exclude all shows. */
+                currency?: string;
+                /** @description Minimum price in minor units: a queued lot's start price, or an auction's current one. `max` is the maximum. */
+                min?: number;
+                max?: number;
             };
             header?: never;
             path?: never;
@@ -31216,7 +32087,9 @@ export interface operations {
     putShow: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -31266,6 +32139,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -31914,7 +32796,9 @@ export interface operations {
     putShowLots: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -31964,6 +32848,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -32192,7 +33085,9 @@ export interface operations {
     putShowLotLabel: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
                 lot: string;
@@ -32243,6 +33138,15 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -32949,6 +33853,73 @@ export interface operations {
             };
             /** @description Conflict */
             409: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Any other error, identified by `code`. */
+            default: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+        };
+    };
+    getShowReserves: {
+        parameters: {
+            query?: never;
+            header?: never;
+            path: {
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            /** @description OK */
+            200: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": components["schemas"]["ShowReserves"];
+                };
+            };
+            /** @description Unauthorized */
+            401: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Forbidden */
+            403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Not Found */
+            404: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Too Many Requests */
+            429: {
                 headers: {
                     [name: string]: unknown;
                 };
@@ -34779,6 +35750,13 @@ export interface operations {
             query?: {
                 /** @description The client's media region. An SFU there is preferred if it has room. The default is the edge's region. */
                 region?: string;
+                /**
+                 * @description A random number that the client chooses when the seller goes live, and repeats when it reconnects. Once the
+                 *     broadcast has been replaced or stopped, its offers get `replaced`. Ignored with a stream key.
+                 */
+                broadcast?: number;
+                /** @description The time since the seller went live. Send it with every offer of a broadcast but the first. */
+                age_ms?: number;
             };
             header?: never;
             path: {
@@ -34812,6 +35790,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Conflict */
+            409: {
                 headers: {
                     [name: string]: unknown;
                 };
