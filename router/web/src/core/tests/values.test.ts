@@ -2,12 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { comeBack } from '../backoff';
 import { BLOCKS, decodeBlocks, encodeBlocks } from '../blocks';
 import api from '../../../../../docs/openapi.json';
-import { checkForm, DESCRIPTION_MAX, DURATION_MAX_MS, DURATION_MIN_MS, type Form, formOf, RUNGS_MAX, TITLE_MAX } from '../draft';
+import { checkForm, DESCRIPTION_MAX, DURATION_MAX_MS, DURATION_MIN_MS, type Form, formOf, type OwnAuction, RUNGS_MAX, TITLE_MAX } from '../draft';
 import { formatMoney, MAX_MINOR, parseMoney, plainMoney } from '../money';
 import { displayName, freshId, learnName, nameTail } from '../names';
 import { href, parseRoute } from '../routes';
 import { increment, leastNext, rushCut, rushWords } from '../terms';
-import type { Auction } from '../types';
 
 describe('money in', () => {
   it.each([
@@ -147,7 +146,7 @@ describe('the form of a new auction', () => {
     const made = { ...form, title: 'Vase', ladder: [{ from: '50000', step: '5000' }], start: '10000', reserve: '20000', buyNow: '30000', ...clock };
     const checked = checkForm(made);
     const { reserve, ...body } = checked.ok ? checked.body : ({} as never);
-    expect(formOf({ ...body, reserve: { amount: reserve, salt: '' } } as unknown as Auction)).toEqual({ ...made, approval: undefined });
+    expect(formOf({ ...body, ownReserve: reserve } as unknown as OwnAuction)).toEqual({ ...made, approval: undefined });
   });
   it.each([
     ['50,000/5000', [[50_000, 5_000]]], ['90000/9000 50000/5000', [[50_000, 5_000], [90_000, 9_000]]], ['50000/999', [[50_000, 999]]],

@@ -23,8 +23,8 @@ export const prepare = {
   'import.template':
     'Lot number,Title,Starting bid,Quantity,Description,Bid increment,Reserve price,Buy now price,Duration (seconds),Photos',
   'import.undo': 'Undo import',
-  'import.undoTitle.one': 'Delete the imported lot?',
-  'import.undoTitle.other': 'Delete the {n} imported lots?',
+  'import.undoTitle.one': 'Delete {n} imported lot?',
+  'import.undoTitle.other': 'Delete {n} imported lots?',
   'import.undoText': 'Their photos and any edits since the import are deleted too. This can’t be undone.',
   'import.undoPreBids.one': '{n} pre-bid will be discarded, and its bidder notified.',
   'import.undoPreBids.other': '{n} pre-bids will be discarded, and their bidders notified.',

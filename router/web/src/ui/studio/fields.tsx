@@ -19,11 +19,14 @@ export function durationLabel(ms: number): string {
 interface ControlProps {
   id: string;
   name: string;
+  'data-field': string | undefined;
   'aria-invalid': boolean;
   'aria-describedby': string | undefined;
 }
 interface FieldProps {
   name: string;
+  /** Its name in the API's refusals, if that is not `name`. */
+  apiField?: string;
   label: Key;
   hint?: Key;
   error?: Key | undefined;
@@ -32,6 +35,7 @@ interface FieldProps {
 /** A labeled control. The control's id is `f-{name}`. */
 export function Field({
   name,
+  apiField,
   label,
   hint,
   error,
@@ -41,7 +45,13 @@ export function Field({
   return (
     <div class="field">
       <label for={`f-${name}`}>{t(label)}</label>
-      {children({ id: `f-${name}`, name, 'aria-invalid': error !== undefined, 'aria-describedby': describedBy })}
+      {children({
+        id: `f-${name}`,
+        name,
+        'data-field': apiField,
+        'aria-invalid': error !== undefined,
+        'aria-describedby': describedBy,
+      })}
       {error ? (
         <p class="field-error" id={describedBy}>
           {t(error)}
@@ -71,7 +81,11 @@ export function AmountField({
   return (
     <Field {...field}>
       {(control) => (
-        <div class="amount-field" data-symbol={parts.find(({ type }) => type === 'currency')?.value}>
+        <div
+          class="amount-field"
+          data-currency={currency}
+          data-symbol={parts.find(({ type }) => type === 'currency')?.value}
+        >
           <AmountInput
             {...control}
             currency={currency}
