@@ -1,7 +1,6 @@
 /**
- * Names of people. Ids of guests carry a readable one in plain letters (`guest-mina-x7k2…`, `guest-anon-…` for a name of
- * other letters), and a name with other characters as hex or packed before the last eight. The name as its owner writes it also comes with
- * chat lines and sessions, and is remembered here.
+ * Names of people, as the server has sent them. The id of an earlier guest contains the name (`guest-mina-x7k2…`), but is never
+ * decoded here: only the server knows whether that name has been erased.
  */
 
 const KNOWN_MAX = 2_000;
@@ -31,10 +30,14 @@ function claimName(id: string, name: string): boolean {
   return isShared;
 }
 
-/** Remembers how someone writes their name. */
+/** Restores the capital of a name that the server has read, in lower case, from an earlier guest's id. */
+export const spelledName = (id: string, name: string): string =>
+  id.startsWith(`guest-${name}-`) ? name.charAt(0).toUpperCase() + name.slice(1) : name;
+
+/** Remembers how someone writes their name. An empty name was erased, and replaces the known one. */
 export function learnName(id: string, name: string): void {
-  remember(known, id, name);
-  claimName(id, name);
+  remember(known, id, spelledName(id, name));
+  if (name) claimName(id, name);
 }
 
 /** Whether a guest may use this trimmed name: up to 24 characters of any script, with a visible letter or digit. */
@@ -48,36 +51,12 @@ export const isMember = (id: string) => /^m-[0-9a-f]{32}$/.test(id);
 
 export const isGuest = (id: string): boolean => id.startsWith('guest-');
 
-const PACKED_DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
-
-/** Three letters are one UTF-16 code unit. Mirrors `pack_name` in `router/edge/router-core/src/util/ids.rs`. */
-function unpackUnit(letters: string): number {
-  return Array.from(letters).reduce((unit, letter) => unit * PACKED_DIGITS.length + PACKED_DIGITS.indexOf(letter), 0);
-}
-
-/** The hex-encoded or packed name in a guest's id, if there is a valid one. */
-function encodedName(id: string): string | undefined {
-  const [, hex, packed] = /^guest-[a-z0-9]+-(?:((?:[0-9a-f]{2})+)|Z((?:[A-Za-z]{3})+))[a-z0-9]{8}$/.exec(id) ?? [];
-  const name = hex
-    ? new TextDecoder().decode(Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)))
-    : String.fromCharCode(...(packed?.match(/.../g) ?? []).map(unpackUnit));
-  return isValidName(name) ? name : undefined;
-}
+/** Whether this is a user whose name the server has not sent. */
+export const needsName = (id: string): boolean => (isMember(id) || isGuest(id)) && !known.has(id);
 
 /** What to call someone, or nothing if all that is known is what kind of person they are. */
 export function displayName(id: string): string | undefined {
-  const told = known.get(id);
-  if (told !== undefined) return told;
-  if (isMember(id)) return undefined;
-  const full = encodedName(id);
-  if (full !== undefined) {
-    claimName(id, full);
-    return full;
-  }
-  const name = /^guest-(.+)-[A-Za-z0-9]+$/.exec(id)?.[1];
-  if (name === 'anon') return undefined;
-  if (name) claimName(id, name);
-  return name ? name[0]?.toUpperCase() + name.slice(1) : id;
+  return known.get(id) || (isMember(id) || isGuest(id) ? undefined : id);
 }
 
 /** The tail that tells two guests of one name apart. */

@@ -4,7 +4,7 @@
  * An account has one session for everything. Its token lasts for minutes; a key that opens once gets the next one, and a new key
  * with it. Both lie in localStorage, so that a reload or another tab stays signed in; only one tab at a time turns the key.
  * Guests have two tokens, one for bidding and one for selling (nobody may bid on an own item, so the two hats are two people). Such a
- * token gets the next one itself, while it is good.
+ * token gets the next one itself, while it is good. A cookie has a copy of both (`guestcookie.ts`).
  */
 import { computed, signal } from '@preact/signals';
 import { learnName } from '../core/names';
@@ -13,6 +13,7 @@ import type { User } from '../core/types';
 import { localStore } from '../storage';
 import { sendPatiently } from './busy';
 import type { Hat } from './client';
+import { hasGuestCookie, readGuestCookie, writeGuestCookie } from './guestcookie';
 import { elsewhere, origin } from './origins';
 
 export type { Hat };
@@ -23,6 +24,8 @@ interface Account extends Session { key: string }
 const ACCOUNT = 'rushroom.account';
 /** Set from a sign-out until the next sign-in. */
 const SIGNED_OUT = 'rushroom.signed-out';
+/** Set once this storage has had a guest. Without it, a guest cookie means that the browser has deleted the storage. */
+const HAD_GUEST = 'rushroom.had-guest';
 const key = (hat: Hat) => `rushroom.session.${hat}`;
 /** A token that is about to expire is no use. */
 const MARGIN_MS = 30_000;
@@ -31,6 +34,7 @@ const MARGIN_PART = 0.8;
 const AGAIN_MS = 2_000;
 /** The same where what is held is good for hours yet. */
 const LATER_MS = 60_000;
+const RESTORE_AGAIN_MS = 5_000;
 const CALL_MS = 8_000;
 
 function kept<T extends Session>(name: string): T | undefined {
@@ -68,8 +72,9 @@ export const choosesAccount = (): boolean => Boolean(localStore.getJson(SIGNED_O
 export const proof = signal<string | undefined>(undefined);
 /** Lets a banned user export or erase their account. It is never stored. */
 export const dataToken = signal<string | undefined>(undefined);
-/** Somebody has come back from a provider, and their first token is on its way. */
-export const arriving = computed(() => account.value !== undefined && account.value.token === '');
+const isRestoring = signal(hasGuestCookie() && !localStore.getJson(HAD_GUEST));
+/** A first token is on its way: for somebody who has come back from a provider, or for a guest from the cookie. */
+export const arriving = computed(() => (account.value ? account.value.token === '' : isRestoring.value));
 
 const current = (hat: Hat) => computed((): Session | undefined => (account.value?.token ? account.value : guests[hat].value));
 const sessions = { bidder: current('bidder'), seller: current('seller') };
@@ -110,6 +115,32 @@ export function signedIn(hat: Hat, given: Session | undefined): void {
   guests[hat].value = next;
   keep(key(hat), next);
   watchGuest(hat);
+  backUpGuests();
+}
+
+/** Copies the guests' tokens to the cookie. After a failure, the next page does. */
+function backUpGuests(): void {
+  if (isRestoring.peek()) return;
+  if (guests.bidder.peek() ?? guests.seller.peek()) keep(HAD_GUEST, true);
+  writeGuestCookie(() => ({ bidder: guests.bidder.peek()?.token, seller: guests.seller.peek()?.token })).catch(() => undefined);
+}
+
+/** Renews the tokens in the cookie. The cookie is left alone until that has worked. */
+async function restoreGuests(): Promise<void> {
+  try {
+    const tokens = await readGuestCookie();
+    for (const hat of ['bidder', 'seller'] as const) {
+      if (!tokens[hat] || guests[hat].peek()) continue;
+      const response = await post('/api/v1/auth/guest', {}, tokens[hat]);
+      if (response.ok) signedIn(hat, (await response.json()) as Session);
+      else if (response.status !== 401) throw new Error(`the renewal returned ${response.status}`);
+    }
+  } catch {
+    window.setTimeout(() => void restoreGuests(), RESTORE_AGAIN_MS);
+    return;
+  }
+  isRestoring.value = false;
+  backUpGuests();
 }
 
 function hold(next: Account | undefined, tell = true): void {
@@ -140,8 +171,10 @@ export async function renew(isOutdated = false): Promise<void> {
       return;
     }
     const response = await post('/api/v1/auth/refresh', { refresh_token: held.key }).catch(() => undefined);
-    if (response?.ok) {
-      const { refresh_token, ...next } = (await response.json()) as Session & { refresh_token: string };
+    // The connection can break in the middle of the body, too.
+    const body: unknown = response?.ok && (await response.json().catch(() => undefined));
+    if (body) {
+      const { refresh_token, ...next } = body as Session & { refresh_token: string };
       hold(fresh({ ...next, key: refresh_token }));
     } else if (response && [401, 403, 404].includes(response.status)) {
       hold(undefined);
@@ -194,18 +227,12 @@ export function lapsed(hat: Hat): void {
   hold({ ...held, expires_at_ms: 0 });
 }
 
-/** Leaves: a guest takes off this hat, an account ends this session, or all that it has. */
-export async function signOut(hat: Hat, everywhere = false): Promise<void> {
-  const held = account.value;
-  if (!held) {
-    signedIn(hat, undefined);
-    return;
-  }
-  keep(SIGNED_OUT, true);
-  hold(undefined);
-  // Where nobody hears it, the session ends by itself, and nobody has its key any more.
-  await post('/api/v1/auth/sign-out', { refresh_token: held.key, everywhere }).catch(() => undefined);
-}
+/** Drops an account whose session the server has ended. It waits for a renewal in flight, which would bring it back. */
+export const forgetAccount = (): Promise<void> =>
+  alone(async () => {
+    keep(SIGNED_OUT, true);
+    hold(undefined);
+  });
 
 /** An account's token that is over, or soon will be, is renewed before it is used. */
 export async function ready(): Promise<void> {
@@ -237,6 +264,8 @@ function arrive(): void {
 
 watchGuest('bidder');
 watchGuest('seller');
+if (isRestoring.peek()) void restoreGuests();
+else backUpGuests();
 hold(account.value, false);
 arrive();
 window.addEventListener('storage', (event) => {

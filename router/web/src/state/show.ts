@@ -89,7 +89,7 @@ export class ShowRoom extends Channel {
 
   #report(show: Show): void {
     const names = [[show.seller, show.seller_name], ...show.lots.map((lot) => [lot.winner, lot.winner_name])];
-    hearNames(Object.fromEntries(names.filter(([id, name]) => id && name)) as Record<string, string>);
+    hearNames(Object.fromEntries(names.filter(([id, name]) => id && name != null)) as Record<string, string>);
     this.missing.value = false;
     this.#reported.value = show;
   }

@@ -5,10 +5,11 @@ import { parseMoney } from '../core/money';
 import { refetcher } from '../core/refetch';
 import type { Auction, Bidder, Problem } from '../core/types';
 import { money, reason, t } from '../i18n';
-import { askIn, letIn, listBidders, problemOf, type Standing } from '../net/api';
+import { askIn, letIn, listBidders, listNames, problemOf, type Standing } from '../net/api';
 import type { Hat } from '../net/session';
 import { watch } from '../net/watch';
 import { useLooks } from '../state/looks';
+import { findNames } from '../state/names';
 import type { Room } from '../state/room';
 import { GuardedButton } from './kit/guarded';
 import { personName } from './log';
@@ -73,6 +74,8 @@ type BidderScope = Pick<Auction, 'id' | 'approval' | 'currency' | 'phase'>;
 export function Bidders({ auction, seller }: { auction: BidderScope; seller?: string }) {
   const [bidders, setBidders] = useBidders(auction.id, 'seller', auction.phase !== 'closed');
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
+  const ids = bidders?.map(({ who }) => who) ?? [];
+  useEffect(() => void findNames(ids, listNames), [ids.join()]);
   if (!auction.approval && (bidders?.length ?? 0) === 0) return null;
   const say = (who: string, standing: Standing) => {
     setProblem(undefined);

@@ -7,9 +7,11 @@ import { pathWithLot } from '../core/sheets';
 import { isKey, reason, t } from '../i18n';
 import { listWays, problemOf, signInGuest, type Way } from '../net/api';
 import { origin } from '../net/origins';
-import { arriving, choosesAccount, failed, hasAccount, type Hat, signOut } from '../net/session';
+import { arriving, choosesAccount, failed, hasAccount, type Hat } from '../net/session';
+import { signOut } from '../net/signout';
 import { signInRequest, type SignInRequest } from '../state/chrome';
 import { path, query } from '../state/navigation';
+import { toast } from '../state/toast';
 import { InAppNotice } from './inapp';
 import { Confirm, Dialog } from './kit/dialog';
 
@@ -94,7 +96,7 @@ export function SignIn({ hat, label, onDone, id: field = `signin-${hat}` }: { ha
     setBusy(false);
   };
   return (
-    <form class="signin" onSubmit={submit} noValidate>
+    <form class="signin" data-transient onSubmit={submit} noValidate>
       <Ways />
       {Boolean(providers.value?.length) && <p class="signin-or">{t('signin.or')}</p>}
       <label for={field}>{label}</label>
@@ -109,14 +111,15 @@ export function SignIn({ hat, label, onDone, id: field = `signin-${hat}` }: { ha
 /** Signs out. A guest is warned first, because a guest cannot sign back in. The guest's buyer and seller identities both end. */
 export function SignOutButton({ class: style, children }: { class: string; children?: ComponentChildren }): VNode {
   const [isAsking, setAsking] = useState(false);
+  const [isBusy, setBusy] = useState(false);
   const leave = () => {
     setAsking(false);
-    const hats: Hat[] = hasAccount.value ? ['bidder'] : ['bidder', 'seller'];
-    for (const one of hats) void signOut(one);
+    setBusy(true);
+    signOut().catch(() => toast(t('signout.failed'))).finally(() => setBusy(false));
   };
   return (
     <>
-      <button type="button" class={style} data-testid="sign-out" onClick={() => (hasAccount.value ? leave() : setAsking(true))}>{children}{t('signin.out')}</button>
+      <button type="button" class={style} data-testid="sign-out" aria-disabled={isBusy} onClick={() => (hasAccount.value ? leave() : setAsking(true))}>{children}{t('signin.out')}</button>
       {isAsking && (
         <Confirm title={t('signout.title')} text={t('signout.text')} yes={t('signin.out')} danger onYes={leave} onNo={() => setAsking(false)}>
           <Ways />

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { displayName, isValidName, learnName, tailIfAmbiguous } from '../names';
+import { displayName, isValidName, learnName, needsName, tailIfAmbiguous } from '../names';
 
 describe('guest names', () => {
   it.each(["O'Brien", 'O’Brien', 'प्रिया', 'minji_', 'J.R.', '민지🌸'])('accepts %s', (name) => {
@@ -8,14 +8,18 @@ describe('guest names', () => {
   it.each(['', '...', '\u3164', 'a\u202eb', 'a\nb', 'x'.repeat(25)])('refuses %j', (name) => {
     expect(isValidName(name)).toBe(false);
   });
-  it.each([
-    ['guest-anon-ebafbceca780x7k2abcd', '민지'],
-    ['guest-anon-ZQOoQlUx7k2m9qa', '가나'],
-    ['guest-jr-4a2e522e23456723', 'J.R.'],
-    // A right-to-left override falls back to the plain letters.
-    ['guest-ab-61e280ae62x7k2abcd', 'Ab'],
-  ])('are read from the id %s', (id, name) => {
-    expect(displayName(id)).toBe(name);
+  it.each(['guest-mina-x7k2abcd', 'guest-anon-ebafbceca780x7k2abcd', 'guest-anon-ZQOoQlUx7k2m9qa'])(
+    'are not read from the id %s',
+    (id) => {
+      expect([displayName(id), needsName(id)]).toEqual([undefined, true]);
+    },
+  );
+  it('are forgotten after an erasure, and not requested again', () => {
+    const id = 'guest-eve-x7k2abcd';
+    learnName(id, 'eve');
+    expect(displayName(id)).toBe('Eve');
+    learnName(id, '');
+    expect([displayName(id), needsName(id)]).toEqual([undefined, false]);
   });
   it('have a tail only while they are unknown or shared', () => {
     const [first, second] = ['guest-anon-000000a8', 'guest-anon-000000b9'];
@@ -27,7 +31,7 @@ describe('guest names', () => {
   });
   it("have a tail if they are the seller's", () => {
     learnName(`m-${'0'.repeat(32)}`, 'Sora');
-    expect(displayName('guest-jun-00000011')).toBe('Jun');
-    expect([tailIfAmbiguous('guest-sora-000000c7'), tailIfAmbiguous('guest-jun-000000d6')]).toEqual(['c7', 'd6']);
+    learnName('guest-anon-000000c7', 'sora');
+    expect(tailIfAmbiguous('guest-anon-000000c7')).toBe('c7');
   });
 });

@@ -300,8 +300,12 @@ export const orders = {
   'order.warn.refund_dispute': 'This ends the sale and can’t be undone. The seller must refund any direct payment.',
   'order.warn.offer': 'This is what they would have paid if the earlier buyers hadn’t bid. They can decline.',
 
+  'me.everywhereFailed': 'Your devices may still be signed in.',
+  'me.eraseLeading':
+    'You can’t delete your account while you’re the highest bidder on a live lot. Try again once you’re outbid or the lot closes.',
+  'me.seeBids': 'See my bids',
   'me.eraseRefused':
-    'You can’t delete your account while you’re the highest bidder on a live lot, or have a scheduled or running auction or an unfinished sale. Let those auctions close or cancel your own, complete or refund your sales, and try again.',
+    'You can’t delete your account while you have a scheduled or running auction or an unfinished sale. Cancel your auctions or let them close, complete or refund your sales, and try again.',
   'moneyRefusal.refund_limit':
     'This sale is already settled, and the refund is more than the site can advance for the seller. Agree on a smaller amount, or ask our staff to make the refund.',
   'moneyRefusal.no_debt': 'This has already been paid.',

@@ -88,6 +88,7 @@ export const site = {
   'signin.failed.unproven': 'This sign-in was started in another browser, or cookies are blocked. Try again.',
   'signin.failed.ended': 'Your session has ended. Sign in again.',
   'signin.failed.blocked': 'This account has been banned.',
+  'signout.failed': 'Couldn’t sign you out. Try again.',
   'signout.title': 'Sign out as a guest?',
   'signout.text':
     'You can’t sign back in as this guest, even with the same name. You’ll lose access to your bids, orders and listings.',

@@ -90,6 +90,7 @@ export const site: Record<keyof typeof english, string> = {
   'signin.failed.unproven': '다른 브라우저에서 시작한 로그인이거나 쿠키가 차단돼 있어요. 다시 시도해 주세요.',
   'signin.failed.ended': '로그인이 만료됐어요. 다시 로그인해 주세요.',
   'signin.failed.blocked': '이용이 정지된 계정이에요.',
+  'signout.failed': '로그아웃하지 못했어요. 다시 시도해 주세요.',
   'signout.title': '게스트 계정에서 로그아웃할까요?',
   'signout.text':
     '같은 닉네임을 입력해도 이 게스트로 다시 로그인할 수 없어요. 입찰, 주문, 판매 내역도 볼 수 없게 돼요.',

@@ -1,11 +1,12 @@
 /** The account page's sign-in methods, signed-in devices, data export and account deletion. */
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Account } from '../../core/types';
-import { isKey, t, when, withStrings } from '../../i18n';
+import type { Account, Problem } from '../../core/types';
+import { isKey, reason, t, when, withStrings } from '../../i18n';
 import { addIdentity, dropIdentity, eraseMe, exportMe, linkTicket } from '../../net/account';
 import { origin } from '../../net/origins';
-import { proof, signOut } from '../../net/session';
+import { forgetAccount, proof } from '../../net/session';
+import { signOutEverywhere } from '../../net/signout';
 import { useSingleAction } from '../../state/action';
 import { Download, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
@@ -80,6 +81,7 @@ export function SignInMethods({ me, onChange }: { me: Account; onChange: (me: Ac
 }
 
 export function Devices({ me }: { me: Account }): VNode {
+  const { isBusy, problem, run } = useSingleAction();
   return (
     <section class="panel">
       <h2>{t('me.devices')}</h2>
@@ -97,10 +99,12 @@ export function Devices({ me }: { me: Account }): VNode {
         type="button"
         class="button soft small"
         data-testid="sign-out-everywhere"
-        onClick={() => void signOut('bidder', true)}
+        aria-disabled={isBusy}
+        onClick={() => run(signOutEverywhere)}
       >
         {t('me.everywhere')}
       </button>
+      <ErrorLine text={problem && `${t('me.everywhereFailed')} ${reason(problem.code, problem)}`} />
     </section>
   );
 }
@@ -113,13 +117,35 @@ const download = async (): Promise<void> =>
 
 const RetentionNotice = lazy(async () => (await withStrings(import('../identity/own'), 'identity')).RetentionNotice);
 
+/** Why the account cannot be deleted yet, with links to the pages that resolve it. */
+function EraseRefusal({ cause }: Pick<Problem, 'cause'>): VNode {
+  const moneyText = [`moneyRefusal.${cause}`].find(isKey);
+  const isLeading = cause === 'erase_leading';
+  const links = isLeading
+    ? { '/purchases?tab=bids': t('me.seeBids') }
+    : moneyText
+      ? { '/sales?tab=earnings': t('nav.sales') }
+      : { '/studio': t('studio.title'), '/sales': t('nav.sales') };
+  return (
+    <div class="banner warn stack" role="alert" data-testid="erase-refused">
+      <p>{t(isLeading ? 'me.eraseLeading' : (moneyText ?? 'me.eraseRefused'))}</p>
+      <p class="lever-row">
+        {Object.entries(links).map(([href, label]) => (
+          <a key={href} class="button soft small" href={href}>
+            {label}
+          </a>
+        ))}
+      </p>
+    </div>
+  );
+}
+
 export function PersonalData({ me }: { me: Account }): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [isAsking, setAsking] = useState(false);
-  const refusal = [`moneyRefusal.${problem?.cause}`].find(isKey);
   const erase = () => {
     setAsking(false);
-    run(() => eraseMe().then(() => signOut('bidder')));
+    run(() => eraseMe().then(forgetAccount));
   };
   return (
     <section class="panel">
@@ -147,23 +173,7 @@ export function PersonalData({ me }: { me: Account }): VNode {
           {t('me.erase')}
         </button>
       </div>
-      {problem?.status === 409 ? (
-        <div class="banner warn stack" role="alert" data-testid="erase-refused">
-          <p>{t(refusal ?? 'me.eraseRefused')}</p>
-          <p class="lever-row">
-            {!refusal && (
-              <a class="button soft small" href="/studio">
-                {t('studio.title')}
-              </a>
-            )}
-            <a class="button soft small" href={refusal ? '/sales?tab=earnings' : '/sales'}>
-              {t('nav.sales')}
-            </a>
-          </p>
-        </div>
-      ) : (
-        <ErrorLine problem={problem} />
-      )}
+      {problem?.status === 409 ? <EraseRefusal {...problem} /> : <ErrorLine problem={problem} />}
       {isAsking && (
         <Confirm
           title={t('me.eraseAsk')}

@@ -200,7 +200,7 @@ export function LotResult({ outcome, winner, winnerName, price, currency, detail
       <div>
         <h2 class="truncate">
           {isSold && winner
-            ? t('room.soldTo', { name: winnerName ?? personName(winner, undefined) })
+            ? t('room.soldTo', { name: winnerName || personName(winner, undefined) })
             : t(`outcome.${outcome}`)}
         </h2>
         {detail}
