@@ -69,7 +69,7 @@ test('an auction with live video is won after its leader is killed', { timeout: 
 
   const outcomes = await act.outcomes(users);
   const closed = await readAuction();
-  assert.match(closed.leader, leading === mina ? /^guest-mina-/ : /^guest-tom-/);
+  assert.equal(closed.leader, await act.guestId(leading));
   for (const outcome of outcomes) {
     assert.deepEqual([outcome.outcome, outcome.winner, outcome.price], ['sold', closed.leader, auction.price]);
   }

@@ -96,10 +96,9 @@ const bidByKeyboard = ({ page }) => b.press(page, `${b.at('bid-now')}[aria-disab
 const hasStanding = ({ page }, standing) => page.waitForSelector(`${b.at('leader')}[data-standing=${standing}]`);
 
 async function expectResult(everyone, outcome, winner, price) {
+  const wonBy = winner ? `[data-winner=${await act.guestId(winner)}]` : '';
   for (const { page } of everyone) {
-    const result = page.locator(
-      `${b.at('outcome')}[data-outcome=${outcome}]${winner ? `[data-winner^=guest-${winner}]` : ''}`,
-    );
+    const result = page.locator(`${b.at('outcome')}[data-outcome=${outcome}]${wonBy}`);
     await result.waitFor({ timeout: 90_000 });
     if (price) assert.equal(await result.locator(b.at('price')).getAttribute('data-minor'), String(price));
   }
@@ -206,7 +205,7 @@ test(
     await bidByKeyboard(tom);
     await act.everyoneSees(everyone, 47_000);
     await act.custom(mina, 94_000);
-    await expectResult(everyone, 'sold', 'mina', 94_000);
+    await expectResult(everyone, 'sold', mina, 94_000);
     await b.shot(mina.page, 'live-show-won-phone');
     await mina.page.click(`.room-dock ${b.at('checkout')}`);
     await mina.page.waitForSelector(`${b.at('checkout-sheet')} #address-country`);
@@ -228,7 +227,7 @@ test(
     await hasStanding(tom, 'outbid');
     await b.press(tom.page, b.at('buy-now'));
     await b.press(tom.page, b.at('yes'));
-    await expectResult(everyone, 'sold', 'tom', 90_000);
+    await expectResult(everyone, 'sold', tom, 90_000);
 
     // The third lot lasts 10 s and gets no bid.
     const bowl = await startLot(seller, shoppers, BOWL, 'bowl');

@@ -76,7 +76,7 @@ test('the moment of the sale and the show, watched again', { timeout: 180_000 },
   const receipt = await cluster.api(node(2), path(auction, 'receipt'));
   const { clip } = receipt;
   t.diagnostic(`clip of ${clip.duration_ms} ms (${clip.codecs}), the hammer at ${clip.moment_ms} ms; counter ${hammer} then`);
-  assert.match(receipt.winner, /^guest-mina-/);
+  assert.equal(receipt.winner, await act.guestId(mina));
   assert.equal(clip.hls, true, 'a codec that browsers play');
   await b.shot(mina.page, 'replay-ko-1280', { fullPage: true });
 

@@ -89,7 +89,7 @@ test('a show from the first frame to the winner, through the death of the leader
   const ends = await act.outcomes(all);
   for (const { outcome, winner, price } of ends) {
     assert.deepEqual({ outcome, price }, { outcome: 'sold', price: amount });
-    assert.match(winner, /^guest-mina-/);
+    assert.equal(winner, await act.guestId(mina));
     assert.equal(winner, ends[0].winner);
   }
   const [sold, won, lost] = ends.map((end) => end.headline);

@@ -50,6 +50,9 @@ export async function asSeller({ page }) {
   return { Authorization: `Bearer ${token}`, 'Content-Type': 'application/json' };
 }
 
+/** The id of the guest who bids in a page. */
+export const guestId = ({ page }) => page.evaluate(() => JSON.parse(localStorage.getItem('rushroom.session.bidder')).user.id);
+
 /** Creates an auction on a shard that `leader` leads, and whose preferred leader it is. */
 export async function createLedBy(cluster, seller, leader, options) {
   const shard = await eventually(`node ${leader} leads a shard`, async () => {

@@ -167,7 +167,7 @@ describe('the form of a new auction', () => {
 });
 
 describe('names and addresses', () => {
-  it.each([['guest-mina-x7k2abcd', 'Mina', 'cd'], ['guest-a-b-1', 'A-b', '1'], ['guest-anon-0000zz11', undefined, '11'], ['member42', 'member42', '']])('%s', (id, name, tail) => {
+  it.each([['guest-mina-x7k2abcd', undefined, 'cd'], ['guest-a-b-1', undefined, '1'], ['guest-anon-0000zz11', undefined, '11'], ['member42', 'member42', '']])('%s', (id, name, tail) => {
     expect([displayName(id), nameTail(id)]).toEqual([name, tail]);
   });
   it('a name that was told is used as it is written', () => {
