@@ -3,9 +3,9 @@
  *
  * Requests go to the page's own origin, also after a failover: a browser accepts the cookie from no other.
  */
-import type { Hat } from './client';
+import type { Hat as SessionRole } from './client';
 
-export type GuestTokens = Partial<Record<Hat, string | undefined>>;
+export type GuestTokens = Partial<Record<SessionRole, string | undefined>>;
 
 const PATH = '/api/v1/auth/guest/cookie';
 const TIMEOUT_MS = 8_000;
