@@ -393,4 +393,7 @@ export const orders = {
   'bank.refused.number': 'This isn’t a valid account. Check the bank and the number.',
   'bank.refused.holder':
     'This name wasn’t accepted as the account’s holder. It must match your bank’s records, and your seller details if you have given them.',
+  'order.state': 'Status',
+  'order.reason.seller_refund': 'The seller agreed to a refund.',
+  'order.reason.operator_refund': 'Our staff decided on a refund.',
 } as const;

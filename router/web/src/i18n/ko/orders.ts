@@ -390,4 +390,7 @@ export const orders: Record<keyof typeof english, string> = {
   'bank.refused.number': '올바른 계좌가 아니에요. 은행과 계좌번호를 확인해 주세요.',
   'bank.refused.holder':
     '예금주를 확인하지 못했어요. 통장에 적힌 이름과 같아야 하고, 판매자 정보를 등록했다면 그 상호나 대표자 명의여야 해요.',
+  'order.state': '상태',
+  'order.reason.seller_refund': '판매자가 환불하기로 했어요.',
+  'order.reason.operator_refund': '운영자가 환불하기로 결정했어요.',
 };

@@ -9,7 +9,7 @@ import { forgetAccount, proof } from '../../net/session';
 import { signOutEverywhere } from '../../net/signout';
 import { useSingleAction } from '../../state/action';
 import { Download, Plus } from '../icons';
-import { Confirm } from '../kit/dialog';
+import { Confirm, confirmAction } from '../kit/dialog';
 import { saveFile } from '../kit/forms';
 import { GuardedButton } from '../kit/guarded';
 import { lazy } from '../kit/lazy';
@@ -31,6 +31,10 @@ export function SignInMethods({ me, onChange }: { me: Account; onChange: (me: Ac
       onChange(next);
     });
   }, []);
+  const unlink = (id: string, provider: string) =>
+    confirmAction({ title: t('me.unlinkAsk', { provider }), text: t('me.unlinkText'), yes: t('me.unlink') }, () =>
+      run(async () => onChange(await dropIdentity(id))),
+    );
   const link = (provider: string) =>
     run(async () =>
       location.assign(`${origin()}/auth/${provider}?back=/me&errors=detailed&link=${await linkTicket()}`),
@@ -56,7 +60,7 @@ export function SignInMethods({ me, onChange }: { me: Account; onChange: (me: Ac
             <GuardedButton
               meaning={index}
               class="button ghost-danger small"
-              onClick={() => run(async () => onChange(await dropIdentity(id)))}
+              onClick={() => unlink(id, issuerName(issuer))}
             >
               {t('me.unlink')}
             </GuardedButton>
