@@ -83,7 +83,6 @@ export function ParcelItems({ order }: { order: OrderPage }): VNode {
   const { parcel, currency } = order;
   const asSeller = order.role === 'seller';
   const awaitsTax = order.tax?.inclusive === false && order.tax.status !== 'calculated' && order.state !== 'canceled';
-  const sum = (field: 'amount' | 'shipping_fee') => order.lots.reduce((total, lot) => total + lot[field], 0);
   const link = (lot: BilledLot) =>
     lot.auction !== order.auction && (
       <a class="billed-link" href={orderHref(lot, asSeller)} aria-label={`${t('bill.details')}: ${lot.title}`}>
@@ -106,15 +105,7 @@ export function ParcelItems({ order }: { order: OrderPage }): VNode {
         </p>
       )}
       <BilledLots lots={billedLots(order)} currency={currency} note={link} />
-      {parcel ? (
-        <BillTotals bill={parcel} awaitsTax={awaitsTax} currency={currency} />
-      ) : (
-        <Totals
-          subtotal={sum('amount')}
-          shipping={order.state === 'awaiting_checkout' ? undefined : sum('shipping_fee')}
-          currency={currency}
-        />
-      )}
+      {parcel && <BillTotals bill={parcel} awaitsTax={awaitsTax} currency={currency} />}
     </>
   );
 }

@@ -88,7 +88,8 @@ interface SlipProps {
 function Slip({ parcel, position, showTitle, returnAddress }: SlipProps): VNode {
   const { reference, buyer, address, currency } = parcel;
   const lots = lotsIn(parcel, 'paid');
-  const sum = (field: 'amount' | 'shipping_fee') => lots.reduce((total, lot) => total + lot[field], 0);
+  const sum = (field: 'amount' | 'shipping_fee' | 'added_tax') =>
+    lots.reduce((total, lot) => total + (lot[field] ?? 0), 0);
   const soldOn = new Date(lots[0]?.created_ms ?? 0).toLocaleDateString(locale.value, { dateStyle: 'medium' });
   const heldBack = parcel.lots.length - lots.length;
   return (
@@ -132,7 +133,7 @@ function Slip({ parcel, position, showTitle, returnAddress }: SlipProps): VNode 
           ))}
         </tbody>
       </table>
-      <Totals subtotal={sum('amount')} shipping={sum('shipping_fee')} currency={currency} />
+      <Totals subtotal={sum('amount')} shipping={sum('shipping_fee')} tax={sum('added_tax')} currency={currency} />
       {heldBack > 0 && <p class="hint">{tn('slip.heldBack', heldBack)}</p>}
     </div>
   );

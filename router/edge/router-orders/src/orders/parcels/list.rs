@@ -55,6 +55,9 @@ pub(crate) struct ParcelLot {
     lot_label: Option<String>,
     amount: u64,
     shipping_fee: u64,
+    /// The tax on top of the price and the shipping fee.
+    #[schema(required = false)]
+    added_tax: u64,
     state: OrderState,
     #[serde(skip_serializing_if = "Option::is_none")]
     withdrawal_stage: Option<WithdrawalStage>,
@@ -73,6 +76,7 @@ impl ParcelLot {
             lot_label: line.lot_label.clone(),
             amount: line.price.get(),
             shipping_fee: line.shipping_fee.get(),
+            added_tax: line.added_tax().get(),
             state: line.state().into(),
             withdrawal_stage: returns::stage(line),
             created_ms: line.created_ms,
