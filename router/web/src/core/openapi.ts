@@ -6915,6 +6915,8 @@ export interface components {
             banned?: boolean | null;
             /** @description Whether the bidder is exempt from the limit for new bidders. */
             established: boolean;
+            /** @description Staff send it as `If-Match` when they clear the strikes, to get 412 if one has been added since. */
+            etag: string;
             /** @description The won lots whose charge has failed. The bidder cannot bid until each is paid or has ended. Absent if empty. */
             failed_charges?: string[] | null;
             /**
@@ -15040,7 +15042,9 @@ export interface operations {
     deleteAdminBidderStrikes: {
         parameters: {
             query?: never;
-            header?: never;
+            header?: {
+                "If-Match"?: string;
+            };
             path: {
                 id: string;
             };
@@ -15068,6 +15072,15 @@ export interface operations {
             };
             /** @description Forbidden */
             403: {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/problem+json": components["schemas"]["Problem"];
+                };
+            };
+            /** @description Precondition Failed */
+            412: {
                 headers: {
                     [name: string]: unknown;
                 };
