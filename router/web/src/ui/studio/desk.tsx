@@ -16,6 +16,7 @@ import { ErrorLine, WarningBanner } from '../kit/states';
 import { personName } from '../log';
 import { sellerFees } from '../room/terms';
 import { durationLabel } from './fields';
+import { ReserveOf } from './reserve';
 
 /** Lots up to this long are extended in smaller steps. */
 const SHORT_LOT_MS = 60_000;
@@ -56,6 +57,7 @@ export function RunningLot({
                 {t(auction.reserve_met ? 'room.reserve.met' : 'room.reserve.not')}
               </span>
             )}
+            {auction.reserve_met != null && <ReserveOf id={id} currency={auction.currency} />}
           </div>
         </div>
         <CountdownView room={room} />
@@ -164,10 +166,11 @@ interface UpcomingLotProps {
   lot: PreparedLot;
   label: string;
   cover: VNode;
+  reserve?: VNode;
   action?: VNode;
 }
 
-export function UpcomingLot({ lot, label, cover, action }: UpcomingLotProps): VNode {
+export function UpcomingLot({ lot, label, cover, reserve, action }: UpcomingLotProps): VNode {
   return (
     <div class="desk-lot" data-testid="up-next">
       <span class="thumb">{cover}</span>
@@ -175,6 +178,7 @@ export function UpcomingLot({ lot, label, cover, action }: UpcomingLotProps): VN
         <p class="desk-label">{label}</p>
         <h2 class="truncate">{lot.title}</h2>
         <p class="desk-leader money">{termsLine(lot)}</p>
+        {reserve}
       </div>
       {action}
     </div>
