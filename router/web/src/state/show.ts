@@ -9,7 +9,7 @@ import type { ServerMessage } from '../core/types';
 import type { Hat } from '../net/session';
 import { Channel } from './channel';
 import { hearNames } from './names';
-import { Room } from './room';
+import { hasStoredBid, Room } from './room';
 
 export class ShowRoom extends Channel {
   /** The running lot, or the last one that ran while we were here. */
@@ -25,6 +25,8 @@ export class ShowRoom extends Channel {
   #isRejoining = false;
   /** The show as the socket has sent it. Deltas build on this, because an HTTP response can be ahead of them. */
   #streamed: Show | undefined;
+  /** The user whose bids from before a reload were sent again. */
+  #resumedBidder: string | undefined;
 
   constructor(id: string, hat: Hat = 'bidder') {
     super(id, hat);
@@ -85,6 +87,16 @@ export class ShowRoom extends Channel {
     this.#streamed = show;
     this.changed(show);
     if (show.current != null && show.current !== this.lot.peek()?.id) this.#follow(show.current);
+    this.#resumeBids(show);
+  }
+
+  /** Gets the verdicts of bids on lots that closed while the page was reloading. */
+  #resumeBids(show: Show): void {
+    const me = this.me.peek()?.id;
+    if (me === undefined || me === this.#resumedBidder) return;
+    this.#resumedBidder = me;
+    for (const lot of show.lots)
+      if (lot.auction !== this.lot.peek()?.id && hasStoredBid(lot.auction, me)) this.#lotRoom(lot.auction).end(lot);
   }
 
   #report(show: Show): void {
@@ -96,7 +108,14 @@ export class ShowRoom extends Channel {
 
   #follow(id: string): void {
     this.lot.peek()?.end();
-    this.lot.value = new Room(id, this.hat, {
+    this.lot.value = this.#lotRoom(id);
+    // The edge keeps one join for each auction. The page also joins the user's own auctions for their notices, and such a
+    // frame can cross the show's. It then replaces the show's join of the lot, and no `terms` or `standing` frame follows.
+    if (this.connection.hasAddressed(id)) this.join();
+  }
+
+  #lotRoom(id: string): Room {
+    return new Room(id, this.hat, {
       meter: this.meter,
       rejoin: () => this.join(),
       announce: (lines) => (this.feed.value = feed.withLines(this.feed.peek(), lines)),

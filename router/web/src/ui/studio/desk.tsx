@@ -34,6 +34,9 @@ export function RunningLot({
 }): VNode {
   const action = useAction();
   const { id, phase, leader, bids } = auction;
+  const leaderText = leader
+    ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}`
+    : t('room.leader.none');
   const extendMs = auction.duration_ms <= SHORT_LOT_MS ? 10_000 : 30_000;
   const send = (verb: 'pause' | 'resume' | 'extend', body = {}) => action.run(() => command(id, verb, body));
   return (
@@ -50,7 +53,7 @@ export function RunningLot({
               {money(bids > 0 ? auction.price : auction.start_price, auction.currency)}
             </p>
             <p class="desk-leader truncate" data-testid="leader">
-              {leader ? `${personName(leader, undefined)} · ${tn('studio.bidCount', bids)}` : t('room.leader.none')}
+              {room.isStale.value ? t('room.leader.unknown') : leaderText}
             </p>
             {auction.reserve_met != null && (
               <span class={`badge ${auction.reserve_met ? 'good' : 'warn'}`}>
