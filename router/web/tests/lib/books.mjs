@@ -24,6 +24,8 @@ export function stripeAt(origin) {
   return {
     books: async () => (await fetch(`${origin}/control/books`)).json(),
     perform: (action) => send('POST', 'actions', action),
+    setDispute: (paymentIntent, status) => send('POST', 'disputes', { payment_intent: paymentIntent, status }),
+    setFaults: (faults) => send('PUT', 'faults', faults),
     setAccount: (settings) => send('PUT', 'account', settings),
   };
 }
