@@ -47,7 +47,7 @@ function modules(names: Record<string, string>): RegExp {
  */
 const COMMON = modules({
   core: 'order|payments|refetch',
-  net: 'bidders|orders|payments|push|social|watch',
+  net: 'bidders|guestsummary|orders|payments|push|social|watch',
   state: 'action|locale|looks|mine|names|payments|polling|site',
   ui: 'amount|cover|platform|inbox/kinds|identity/lazy|kit/(avatar|forms|names|options|states)',
 });

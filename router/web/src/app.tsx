@@ -79,7 +79,7 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
   seller: () => withStrings(import('./pages/profile'), 'aftersale', 'discovery'),
 
   studio: () => withStrings(import('./pages/studio'), 'studio'),
-  studioShow: () => withStrings(import('./pages/studioshow'), 'studio', 'prepare'),
+  studioShow: () => withStrings(import('./pages/studioshow'), 'selling', 'studio', 'prepare'),
   prepare: () => withStrings(import('./pages/prepare'), 'studio', 'prepare', 'moderation'),
 
   cluster: () => withStrings(import('./pages/cluster'), 'cluster', 'audit'),
@@ -97,10 +97,10 @@ const pages: Record<Route['page'], () => Promise<{ default: Page }>> = {
 const frame = signal<typeof Frame | undefined>(undefined);
 const loadFrame = async (): Promise<void> => void (frame.value = await import('./ui/shell/frame'));
 
-/** Rooms do without the strings that only other pages show. Those pages wait for the header, which would push them down. */
+/** Rooms and the live studio do without the strings that only other pages show. Those pages wait for the header, which would push them down. */
 async function loadPage(page: Route['page']): Promise<{ default: Page }> {
-  if (page === 'room' || page === 'show') return pages[page]();
-  const [module] = await Promise.all([withStrings(pages[page](), 'pages'), page === 'studioShow' || loadFrame()]);
+  if (page === 'room' || page === 'show' || page === 'studioShow') return pages[page]();
+  const [module] = await Promise.all([withStrings(pages[page](), 'pages'), loadFrame()]);
   return module;
 }
 const loaded: Partial<Record<Route['page'], Page>> = {};
@@ -180,7 +180,7 @@ function Later() {
 const CardReturn = lazy(async () => (await withStrings(import('./ui/payments/cardreturn'), 'pages')).CardReturn);
 const BannedDialog = lazy(async () => (await withStrings(import('./ui/account/banned'), 'onboarding', 'pages')).BannedDialog);
 const WalletSheet = lazy(async () => (await withStrings(import('./ui/payments/walletsheet'), 'orders', 'pages')).WalletSheet);
-const ConsentGate = lazy(async () => (await withStrings(import('./ui/site/consent'), 'onboarding')).ConsentGate);
+const ConsentGate = lazy(async () => (await import('./ui/site/consentgate')).ConsentGate);
 /** Without consent, a user can still read the documents, unsubscribe, export or delete their account, and run the site. */
 const WITHOUT_CONSENT: Route['page'][] = ['terms', 'privacy', 'me', 'unsubscribe', 'staff', 'cluster'];
 const NamePrompt = lazy(async () => (await withStrings(import('./ui/account/nameprompt'), 'onboarding')).NamePrompt);

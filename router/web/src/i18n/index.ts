@@ -53,6 +53,7 @@ export async function loadLang(next: Lang): Promise<void> {
 /** Resolves to `code`, a dynamic import, once the strings of `areas` have loaded too. */
 export async function withStrings<T>(code: Promise<T>, ...areas: Area[]): Promise<T> {
   for (const area of areas) areasInUse.add(area);
+  if (areasInUse.has('pages')) areasInUse.add('selling');
   const [module] = await Promise.all([code, loadLang(requested ?? lang.peek())]);
   return module;
 }

@@ -23,6 +23,7 @@ import type { returns } from './returns';
 import { room } from './room';
 import { shared } from './shared';
 import { site } from './site';
+import type { selling } from './selling';
 import type { settlement } from './settlement';
 import type { setup } from './setup';
 import type { siteadmin } from './siteadmin';
@@ -52,6 +53,7 @@ export interface AreaKeys {
   returns: keyof typeof returns;
   prebid: keyof typeof prebid;
   onboarding: keyof typeof onboarding;
+  selling: keyof typeof selling;
   settlement: keyof typeof settlement;
   setup: keyof typeof setup;
   siteadmin: keyof typeof siteadmin;

@@ -1,16 +1,5 @@
-/** English strings that every page loads, except a room. */
+/** English strings that every page loads, except a room and the live studio. */
 export const pages = {
-  'level.label': 'Who can bid',
-  'level.anyone': 'Anyone, including guests',
-  'level.account': 'Signed-in buyers',
-  'level.address': 'Buyers with a shipping address',
-  'level.card': 'Buyers with an address and a card',
-  'level.hint.anyone': 'A guest needs only a name, and may never pay.',
-  'level.hint.account': 'Buyers who don’t pay get strikes on their account.',
-  'level.hint.address': 'Wins are checked out automatically.',
-  'level.hint.card': 'The winner is charged as soon as the lot closes.',
-  'level.belowShow': 'Open to more bidders than this show. Edit it first.',
-
   'bidder.summary': 'Paid orders: {paid} · Strikes: {strikes}',
   'bidder.suspended': 'Bidding is suspended until {when}.',
   'bidder.strike': 'Unpaid win, {when}. Expires {expires}.',
@@ -22,7 +11,6 @@ export const pages = {
   'bidder.clear': 'Clear strikes',
   'bidder.manageGuest': 'Manage guest',
 
-  'order.filter.unpaid': 'Unpaid',
   'order.reason.chargeback': 'The bank reversed the payment.',
   'order.buyer.canceled_provider': 'There’s nothing to pay.',
   'order.buyer.delivery_claimed': 'The seller marked it as delivered. Confirm that it arrived, or report a problem.',
@@ -31,8 +19,6 @@ export const pages = {
   'order.warn.accept_delivery': 'This releases the payment to the seller.',
   'order.warn.refund_provider':
     'This cancels “{title}” and refunds the buyer automatically. Any payout for it is taken back. This can’t be undone.',
-
-  'pay.simulatedText': 'No real money moves on this site. Don’t enter real card or bank details.',
 
   'wallet.title': 'Get ready to bid',
   'wallet.step.address': 'Step 1 of 2: shipping address',
@@ -84,61 +70,11 @@ export const pages = {
   'refund.done': 'Refund of {amount} issued.',
   'refund.sum': 'A refund of {amount} was issued for “{title}”.',
 
-  'payouts.title': 'Payout account',
-  'payouts.status.none': 'Not set up',
-  'payouts.status.incomplete': 'Incomplete',
-  'payouts.status.ready': 'Ready',
-  'payouts.text.none':
-    'Buyers pay by card, and you’re paid after delivery. Our payment processor will ask for your identity and bank details.',
-  'payouts.text.incomplete':
-    'Our payment processor needs more details, or is still checking them. Your money is held until then.',
-  'payouts.text.ready': 'Your earnings are sent here after delivery, less commission.',
-  'payouts.country': 'Country of your bank account',
-  'payouts.countryHint': 'You can’t change it later.',
-  'payouts.payableHint': 'This site can pay sellers only in these countries. You can’t change yours later.',
-  'payouts.email': 'Email address',
-  'payouts.emailHint': 'Our payment processor uses it to contact you about your payouts.',
-  'payouts.dashboard': 'View payouts and bank details',
-  'payouts.setUp': 'Set up payouts',
-  'payouts.continue': 'Continue setup',
-  'payouts.needsAccount': 'Sign in with an account to receive payouts.',
-
-  'golive.title': 'Before you go live',
-  'golive.start': 'Set up',
-  'golive.done': 'Done',
-  'golive.identity': 'Seller details',
-  'golive.identity.text': 'To sell here, submit your legal details and have them accepted.',
-  'golive.identity.waiting': 'Waiting for our staff. We’ll notify you. Meanwhile, you can import lots and rehearse.',
-  'golive.identity.short': 'Your seller details must be accepted',
-  'golive.payouts': 'Payouts',
-  'golive.payouts.text': 'Connect a bank account. Winners aren’t charged until you do.',
-  'golive.payouts.short': 'Set up payouts to get paid',
-  'golive.instructions': 'Payment instructions',
-  'golive.instructions.text': 'Buyers pay you directly, so tell them where to send the money.',
-  'golive.instructions.short': 'Tell buyers how to pay you',
-  'golive.shipping': 'Shipping fees',
-  'golive.shipping.text': 'A lot’s fee is fixed when it starts. Without one, it ships free.',
-  'golive.shipping.short': 'No {currency} shipping fee: this lot ships free',
-  'golive.unrated': 'Until you set a fee, lots priced in {currencies} ship free.',
-
-  'unpaid.action': 'Cancel and run again',
-  'unpaid.ask': 'Cancel this sale?',
-  'unpaid.text': '{name} will no longer be able to pay for “{title}”, and it goes back into your queue.',
-  'unpaid.paying': 'The buyer has paid or is paying, so nothing was canceled.',
-
   'phase.draft': 'Draft',
   'phase.scheduled': 'Scheduled',
-  'phase.live': 'Live',
   'phase.paused': 'Paused',
   'phase.closed': 'Ended',
   'phase.closing': 'Closing…',
-
-  'outcome.sold': 'Sold',
-  'outcome.unsold': 'Unsold',
-  'outcome.cancelled': 'Canceled',
-
-  'studio.title': 'Seller studio',
-  'studio.again': 'Relist',
 
   'nav.studio': 'Studio',
 
@@ -146,10 +82,6 @@ export const pages = {
   'theme.system': 'Auto',
   'theme.light': 'Light',
   'theme.dark': 'Dark',
-
-  'ui.loadFailed': 'Couldn’t load this. Retrying…',
-  'ui.copy': 'Copy',
-  'ui.copied': 'Copied',
 
   'home.title': 'Live auctions',
   'home.headline': 'Bid live. Beat\u00a0the\u00a0clock.',
@@ -172,7 +104,6 @@ export const pages = {
   'card.lots.one': '{n} lot',
   'card.lots.other': '{n} lots',
   'card.nowSelling': 'Now: {title}',
-  'card.viewers': 'Viewers',
   'card.left': 'Time left',
   'card.days': '{n} days',
   'card.upcoming': 'Upcoming',
@@ -187,7 +118,6 @@ export const pages = {
   'search.filters': 'Filters',
   'search.min': 'Min price',
   'search.max': 'Max price',
-  'search.currency': 'Currency',
   'search.period': 'Date',
   'search.anyTime': 'Any time',
   'search.days7': 'Past week',
@@ -206,13 +136,6 @@ export const pages = {
   'profile.joined': 'Joined {when}',
   'profile.edit': 'Edit profile',
   'profile.empty': 'Nothing for sale yet',
-
-  'signin.needed': 'Sign in to continue',
-
-  'guest.keepOrders': 'Your guest orders are saved only in this browser, for a limited time. Sign in to keep them.',
-  'guest.browserOnly':
-    'You’re a guest. Your orders are available only in this browser, until you sign out or your guest session expires.',
-  'guest.moves': 'Items you won as a guest move to your account when you sign in.',
 
   'me.title': 'Account',
   'me.upgrade': 'Keep your orders',
@@ -266,8 +189,6 @@ export const pages = {
   'api.needed': 'required',
   'api.codes': 'Error codes',
   'api.then': 'How to fix it',
-  'ui.outdated': 'Nothing was done, because this has changed. Check it and try again.',
-  'ui.decidedElsewhere': 'Nothing was done, because somebody else has already decided this.',
   'images.removeText': 'The image is deleted. To get it back, you’ll need to upload it again.',
   'me.unlinkAsk': 'Unlink {provider}?',
   'me.unlinkText': 'You’ll no longer be able to sign in to this account with it.',

@@ -1,18 +1,7 @@
-/** Korean strings that every page loads, except a room. */
+/** Korean strings that every page loads, except a room and the live studio. */
 import type { pages as english } from '../en/pages';
 
 export const pages: Record<keyof typeof english, string> = {
-  'level.label': '입찰 자격',
-  'level.anyone': '게스트 포함 누구나',
-  'level.account': '로그인한 회원',
-  'level.address': '배송지를 등록한 회원',
-  'level.card': '배송지와 카드를 등록한 회원',
-  'level.hint.anyone': '게스트는 이름만으로 입찰할 수 있어 결제하지 않을 수도 있어요.',
-  'level.hint.account': '결제하지 않은 회원은 경고를 받아요.',
-  'level.hint.address': '낙찰되면 주문서가 자동으로 작성돼요.',
-  'level.hint.card': '낙찰되는 즉시 카드로 결제돼요.',
-  'level.belowShow': '방송보다 입찰 자격이 낮아요. 먼저 수정해 주세요.',
-
   'bidder.summary': '결제한 주문 {paid}건 · 미결제 경고 {strikes}회',
   'bidder.suspended': '{when}까지 입찰이 제한돼요.',
   'bidder.strike': '{when} 미결제 · {expires} 만료',
@@ -24,7 +13,6 @@ export const pages: Record<keyof typeof english, string> = {
   'bidder.clear': '경고 삭제',
   'bidder.manageGuest': '게스트 관리',
 
-  'order.filter.unpaid': '결제 대기',
   'order.reason.chargeback': '카드사가 결제를 취소했어요.',
   'order.buyer.canceled_provider': '결제할 금액이 없어요.',
   'order.buyer.delivery_claimed':
@@ -34,8 +22,6 @@ export const pages: Record<keyof typeof english, string> = {
   'order.warn.accept_delivery': '판매자에게 정산이 진행돼요.',
   'order.warn.refund_provider':
     '‘{title}’ 주문이 취소되고 구매자에게 자동으로 환불돼요. 이미 정산된 금액은 회수되며 되돌릴 수 없어요.',
-
-  'pay.simulatedText': '이 사이트에서는 실제 돈이 오가지 않아요. 실제 카드나 계좌 정보를 입력하지 마세요.',
 
   'wallet.title': '입찰 준비하기',
   'wallet.step.address': '1/2단계: 배송지',
@@ -87,60 +73,11 @@ export const pages: Record<keyof typeof english, string> = {
   'refund.done': '{amount} 환불을 접수했어요.',
   'refund.sum': '‘{title}’ 결제 금액 중 {amount} 환불이 접수됐어요.',
 
-  'payouts.title': '정산 계좌',
-  'payouts.status.none': '등록 안 됨',
-  'payouts.status.incomplete': '등록 중',
-  'payouts.status.ready': '등록 완료',
-  'payouts.text.none':
-    '구매자가 카드로 결제하면 배송 완료 후 정산돼요. 결제 대행사에서 본인 확인과 계좌 등록을 진행해 주세요.',
-  'payouts.text.incomplete': '결제 대행사에서 추가 정보를 요청했거나 심사 중이에요. 끝날 때까지 판매 대금을 보관해요.',
-  'payouts.text.ready': '배송이 완료된 판매 대금은 수수료를 빼고 이 계좌로 정산돼요.',
-  'payouts.country': '계좌를 개설한 국가',
-  'payouts.countryHint': '나중에 바꿀 수 없어요.',
-  'payouts.payableHint': '이 사이트는 목록에 있는 국가로만 정산할 수 있어요. 나중에 바꿀 수 없어요.',
-  'payouts.email': '이메일 주소',
-  'payouts.emailHint': '결제 대행사가 정산 관련 안내를 보낼 때 사용해요.',
-  'payouts.dashboard': '정산 내역과 계좌 정보 보기',
-  'payouts.setUp': '정산 계좌 등록',
-  'payouts.continue': '이어서 등록',
-  'payouts.needsAccount': '정산을 받으려면 계정으로 로그인해 주세요.',
-
-  'golive.title': '라이브 시작 전 준비',
-  'golive.start': '설정',
-  'golive.done': '완료',
-  'golive.identity': '판매자 정보',
-  'golive.identity.text': '판매하려면 판매자 정보를 제출하고 승인을 받아야 해요.',
-  'golive.identity.waiting': '운영팀이 확인 중이에요. 끝나면 알려 드릴게요. 그동안 상품 등록과 리허설을 할 수 있어요.',
-  'golive.identity.short': '판매자 정보 승인이 필요해요',
-  'golive.payouts': '정산 계좌',
-  'golive.payouts.text': '판매 대금을 받을 계좌를 등록해 주세요. 등록해야 낙찰자의 결제가 진행돼요.',
-  'golive.payouts.short': '정산 계좌를 등록해 주세요',
-  'golive.instructions': '입금 안내',
-  'golive.instructions.text': '구매자가 직접 입금할 계좌를 알려 주세요.',
-  'golive.instructions.short': '입금 안내를 등록해 주세요',
-  'golive.shipping': '배송비',
-  'golive.shipping.text': '배송비는 경매가 시작될 때 확정돼요. 설정하지 않으면 무료 배송이에요.',
-  'golive.shipping.short': '{currency} 배송비가 없어 무료로 배송돼요',
-  'golive.unrated': '{currencies} 상품의 배송비가 없어 무료로 배송돼요.',
-
-  'unpaid.action': '취소 후 다시 경매',
-  'unpaid.ask': '이 낙찰을 취소할까요?',
-  'unpaid.text': '{name} 님은 더 이상 ‘{title}’{을/를} 결제할 수 없고, 상품은 대기열로 돌아가요.',
-  'unpaid.paying': '구매자가 결제했거나 결제 중이어서 취소하지 않았어요.',
-
   'phase.draft': '시작 전',
   'phase.scheduled': '시작 예정',
-  'phase.live': '진행 중',
   'phase.paused': '일시정지',
   'phase.closed': '종료',
   'phase.closing': '마감 중…',
-
-  'outcome.sold': '낙찰',
-  'outcome.unsold': '유찰',
-  'outcome.cancelled': '경매 취소',
-
-  'studio.title': '판매자 스튜디오',
-  'studio.again': '재등록',
 
   'nav.studio': '스튜디오',
 
@@ -148,10 +85,6 @@ export const pages: Record<keyof typeof english, string> = {
   'theme.system': '자동',
   'theme.light': '라이트',
   'theme.dark': '다크',
-
-  'ui.loadFailed': '불러오지 못했어요. 다시 시도하고 있어요.',
-  'ui.copy': '복사',
-  'ui.copied': '복사했어요',
 
   'home.title': '라이브 경매',
   'home.headline': '보면서 입찰하는 라이브\u00a0경매',
@@ -174,7 +107,6 @@ export const pages: Record<keyof typeof english, string> = {
   'card.lots.one': '상품 {n}개',
   'card.lots.other': '상품 {n}개',
   'card.nowSelling': '경매 중 · {title}',
-  'card.viewers': '시청자',
   'card.left': '남은 시간',
   'card.days': '{n}일',
   'card.upcoming': '방송 예정',
@@ -189,7 +121,6 @@ export const pages: Record<keyof typeof english, string> = {
   'search.filters': '필터',
   'search.min': '최저 가격',
   'search.max': '최고 가격',
-  'search.currency': '통화',
   'search.period': '기간',
   'search.anyTime': '전체 기간',
   'search.days7': '최근 1주',
@@ -208,13 +139,6 @@ export const pages: Record<keyof typeof english, string> = {
   'profile.joined': '{when} 가입',
   'profile.edit': '프로필 수정',
   'profile.empty': '아직 판매 중인 상품이 없어요',
-
-  'signin.needed': '로그인이 필요해요',
-
-  'guest.keepOrders': '게스트 주문은 일정 기간 동안 이 브라우저에서만 볼 수 있어요. 로그인하면 계정에 보관돼요.',
-  'guest.browserOnly':
-    '게스트 주문은 이 브라우저에서만 볼 수 있어요. 로그아웃하거나 일정 기간 동안 방문하지 않으면 볼 수 없게 돼요.',
-  'guest.moves': '로그인하면 게스트로 낙찰받은 상품이 계정으로 옮겨져요.',
 
   'me.title': '내 계정',
   'me.upgrade': '주문 내역 보관하기',
@@ -267,8 +191,6 @@ export const pages: Record<keyof typeof english, string> = {
   'api.needed': '필수',
   'api.codes': '오류 코드',
   'api.then': '해결 방법',
-  'ui.outdated': '그사이 내용이 변경되어 처리하지 않았어요. 확인한 뒤 다시 시도해 주세요.',
-  'ui.decidedElsewhere': '다른 사람이 이미 결정해서 처리하지 않았어요.',
   'images.removeText': '이미지가 삭제돼요. 다시 쓰려면 새로 올려야 해요.',
   'me.unlinkAsk': '{provider} 연결을 해제할까요?',
   'me.unlinkText': '이 방법으로는 더 이상 이 계정에 로그인할 수 없어요.',

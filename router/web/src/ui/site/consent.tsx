@@ -1,14 +1,11 @@
 /** Asks a signed-in user to accept the hosted documents. The only other way out of the dialog is to sign out. */
 import type { VNode } from 'preact';
-import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import type { Hat } from '../../net/client';
-import { watchGuestSummary } from '../../net/guestsummary';
-import { hasAccount, users } from '../../net/session';
 import { acceptDocuments, type DocumentRef, getPendingDocuments } from '../../net/site';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
-import { type Summary, summary } from '../../state/mine';
 import { usePolling } from '../../state/polling';
 import { ErrorLine } from '../kit/states';
 import { SignOutButton } from '../signin';
@@ -16,35 +13,10 @@ import '../../styles/site.css';
 
 const RETRY_MS = 15_000;
 
-/** A guest's buyer and seller identities are separate users, so each has a record of its own. */
-export function ConsentGate(): VNode | null {
-  const possible: Hat[] = hasAccount.value ? ['bidder'] : ['bidder', 'seller'];
-  const hats = possible.filter((hat) => users[hat].value);
-  const key = [...hats.map((hat) => users[hat].value?.id), ...site.value.documents.map(({ version }) => version)];
-  return hats.length > 0 ? <ConsentCheck key={key.join()} hats={hats} /> : null;
-}
-
-/** Makes no request if the summaries show that every document is accepted. */
-function ConsentCheck({ hats }: { hats: Hat[] }): VNode | null {
-  const [guests, setGuests] = useState<{ [H in Hat]?: Summary | null }>({});
-  const summaries = hasAccount.value ? [summary.value] : hats.map((hat) => guests[hat]);
-  const isLoading = summaries.includes(undefined);
-  useEffect(() => {
-    if (hasAccount.peek() || !isLoading) return undefined;
-    const stops = hats.map((hat) => watchGuestSummary(hat, (known) => setGuests((all) => ({ ...all, [hat]: known }))));
-    return () => stops.forEach((stop) => stop());
-  }, [isLoading]);
-  const { documents } = site.value;
-  const isAccepted = summaries.every(
-    (known) => known && documents.every((one) => known.consented[one.document] === one.version),
-  );
-  return isLoading || isAccepted ? null : <PendingConsent hats={hats} />;
-}
-
-function PendingConsent({ hats }: { hats: Hat[] }): VNode | null {
+export function PendingConsent({ roles }: { roles: Hat[] }): VNode | null {
   const [isSettled, setSettled] = useState(false);
   const load = async (signal: AbortSignal): Promise<DocumentRef[]> => {
-    const lists = await Promise.all(hats.map((hat) => getPendingDocuments(hat, signal)));
+    const lists = await Promise.all(roles.map((role) => getPendingDocuments(role, signal)));
     const found = [...new Map(lists.flat().map((one) => [one.document, one])).values()];
     if (found.length === 0) setSettled(true);
     return found;
@@ -53,7 +25,7 @@ function PendingConsent({ hats }: { hats: Hat[] }): VNode | null {
   if (isSettled || !pending?.length) return null;
   const accept = async (): Promise<void> => {
     try {
-      await Promise.all(hats.map((hat) => acceptDocuments(hat, pending)));
+      await Promise.all(roles.map((role) => acceptDocuments(role, pending)));
       setSettled(true);
     } catch (caught) {
       // A newer version may have been published.
