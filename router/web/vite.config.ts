@@ -77,6 +77,8 @@ const groups = [
   { name: 'lots', test: LOTS },
   { name: 'shopper', test: SHOPPER },
   { name: 'frame', test: FRAME },
+  // What the editors of stored records share.
+  { name: 'editing', test: modules({ core: 'merge', state: 'editor|outdated', ui: 'kit/(controls|editorstatus)' }) },
   // Pages without a room show people's names too, and must not load `live` for them.
   { name: 'log', test: /\/src\/ui\/log\.tsx$/ },
   // What the room shares with the live studio. A group includes its modules' imports.

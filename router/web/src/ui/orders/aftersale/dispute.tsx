@@ -3,7 +3,6 @@ import type { VNode } from 'preact';
 import type { OrderDispute } from '../../../core/aftersale';
 import { href } from '../../../core/routes';
 import { t, when } from '../../../i18n';
-import { find } from '../../../net/replay';
 import { usePolling } from '../../../state/polling';
 import { Download, Gavel, Play } from '../../icons';
 
@@ -22,7 +21,11 @@ export function DisputeLine({ dispute }: { dispute: OrderDispute }): VNode {
 }
 
 export function Evidence({ auction }: { auction: string }): VNode {
-  const { data: found } = usePolling(CLIP_POLL_MS, (signal) => find(auction, 0, signal), [auction]);
+  const { data: found } = usePolling(
+    CLIP_POLL_MS,
+    async (signal) => (await import('../../../net/replay')).find(auction, 0, signal),
+    [auction],
+  );
   const clip = found?.receipt?.clip;
   return (
     <section class="panel stack" data-testid="evidence">
