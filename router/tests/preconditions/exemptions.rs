@@ -12,6 +12,7 @@ pub(super) const TESTED_BY_THEIR_CRATES: Rows = &[
     ("`router-shows`", "putShow putShowLots putShowLotLabel"),
     ("`router-media`", "putAuctionMedia patchMedia"),
     ("`router-orders`", "putOrderChargebacksStatement"),
+    ("`router-auctions`", "deleteAdminBidderStrikes"),
 ];
 
 pub(super) const NEED_NO_TAG: Rows = &[
@@ -24,7 +25,7 @@ pub(super) const NEED_NO_TAG: Rows = &[
     (
         "It names the amount, revision or offer that its caller saw, and fails if that has changed.",
         "postAuctionBids putAuctionPreBid postOrderOffers postAdminOrderMarkPaid postAdminOrderMarkRefunded
-         postAdminSitePreset postMeConsents postMeDebtPayment postShowNext postAdminUserPayoutAccountReset
+         postAdminSitePreset postMeConsents postShowNext postAdminUserPayoutAccountReset
          deleteAuctionBidderBids postAdminBankRestoreConfirm",
     ),
     (
@@ -45,14 +46,15 @@ pub(super) const NEED_NO_TAG: Rows = &[
     (
         "It replaces or removes a whole value, and sends back nothing that a form has read.",
         "putAdminSiteLogo deleteAdminSiteLogo putMeImage deleteMeImage deleteAdminUserImages deleteMeWalletCard
-         postMeEmailAddress deleteMeEmailAddress deleteAdminBidderStrikes postAuctionStreamKey postShowStreamKey
+         postMeEmailAddress deleteMeEmailAddress postAuctionStreamKey postShowStreamKey
          deleteMe",
     ),
     (
-        "It opens or ends a session, an upload or a provider's page.",
+        "It opens or ends a session, a broadcast, an upload or a provider's page.",
         "postAuthGuest postAuthRefresh postAuthSignOut postGatewayAuthorize postWhip postWhep deleteMedia putMediaLayer
          postUpload patchUpload deleteUpload postUploadPresign postMeWalletCardSetup postMePayoutAccountOnboarding
-         postMePayoutAccountDashboard",
+         postMePayoutAccountDashboard postAuthGuestCookie putAuthGuestCookie postAuctionStreamStop
+         postAuctionStreamAllowKeys postMeDebtPayment",
     ),
     (
         "Another system reports an event.",

@@ -10,7 +10,11 @@ use commerce_core::{
 };
 use router_auth::AuthUser;
 use router_core::{
-    http::problem::{Problem, Problems},
+    http::{
+        IfMatch,
+        etag::Etag,
+        problem::{Problem, Problems},
+    },
     options::BidderPolicy,
     sentence,
     util::ids::is_guest,
@@ -89,6 +93,17 @@ pub struct BidderRecord {
     /// For staff, about a guest: whether the guest is banned.
     #[serde(skip_serializing_if = "Option::is_none")]
     banned: Option<bool>,
+    /// Staff send it as `If-Match` when they clear the strikes, to get 412 if one has been added since.
+    etag: String,
+}
+
+fn strikes_etag(history: &history::BidderHistory) -> Etag {
+    let strikes: Vec<_> = history
+        .strikes
+        .iter()
+        .map(|strike| (&strike.auction, strike.at_ms))
+        .collect();
+    Etag::of(&strikes)
 }
 
 impl BidderRecord {
@@ -122,6 +137,7 @@ impl BidderRecord {
             failed_charges: (!failed.is_empty()).then_some(failed),
             shared_card,
             banned: None,
+            etag: strikes_etag(history).into(),
         }
     }
 
@@ -176,14 +192,22 @@ pub(crate) async fn any_record(
 /// Clear all strikes of an account or a guest. For moderators and operators. Recorded in the audit log.
 ///
 /// Staff cannot clear their own strikes.
-#[utoipa::path(delete, path = "/api/v1/admin/bidders/{id}/strikes", tag = "bidders", params(("id" = String, Path)),
-    responses((status = 200, body = BidderRecord), Problems<401, 403, 422>))]
+#[utoipa::path(delete, path = "/api/v1/admin/bidders/{id}/strikes", tag = "bidders", params(("id" = String, Path),
+        ("If-Match" = Option<String>, Header)),
+    responses((status = 200, body = BidderRecord), Problems<401, 403, 412, 422>))]
 pub(crate) async fn clear_strikes(
     State(state): State<Arc<BiddersState>>,
     Path(id): Path<String>,
     AuthUser(user): AuthUser,
+    IfMatch(precondition): IfMatch,
 ) -> Result<axum::Json<BidderRecord>, Problem> {
     let (bidder, cx) = (state.authorize_staff(&user, &id)?, &state.auctions.commerce);
+    if precondition.is_set() {
+        let before = standing::history(cx, &bidder).await?;
+        if !before.strikes.is_empty() {
+            precondition.check(&strikes_etag(&before))?;
+        }
+    }
     let ids = own_ids(cx, &bidder).await?;
     let what = sentence!("Cleared the strikes of user {}", bidder);
     let entry = state.auctions.audit.begin(&user, what, None).await?;

@@ -143,6 +143,24 @@ async fn a_guests_strikes_follow_them_into_an_account_until_staff_clear_them() {
 }
 
 #[tokio::test]
+async fn staff_do_not_clear_a_strike_that_they_have_not_seen() {
+    let shop = shop().await;
+    let (staff, guest) = (shop.staff(Rights::MODERATOR), shop.edge.guest("bidder").await);
+    let (path, mut etags) = (format!("admin/bidders/{}", guest.id), Vec::new());
+    for lot in ["a", "b"] {
+        win_and_cancel(&shop, lot, &guest, &guest).await;
+        etags.push(shop.get(&path, &staff).await["etag"].take());
+    }
+    // The last request is a retry.
+    for (etag, status, left) in [(&etags[0], 412, 2), (&etags[1], 200, 0), (&etags[1], 200, 0)] {
+        let request = shop.edge.request(Method::DELETE, &format!("{path}/strikes"), &staff);
+        let response = request.header("if-match", etag.as_str().unwrap()).send().await;
+        assert_eq!(response.unwrap().status(), status);
+        assert_eq!(strike_count(&shop, &guest).await, left);
+    }
+}
+
+#[tokio::test]
 async fn erasure_deletes_paid_orders_and_keeps_strikes() {
     let shop = shop().await;
     let ann = &shop.edge.member("ann");

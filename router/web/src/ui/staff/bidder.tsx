@@ -5,6 +5,7 @@ import { href } from '../../core/routes';
 import { t, when } from '../../i18n';
 import { banGuest, clearStrikes, getBidderRecord, unbanGuest } from '../../net/bidders';
 import { useSingleAction } from '../../state/action';
+import { explainOutdated } from '../../state/outdated';
 import { usePolling } from '../../state/polling';
 import { confirmAction } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
@@ -14,6 +15,8 @@ import { BanForm } from './ban';
 import { RemoveMessages } from './messages';
 
 const POLL_MS = 60_000;
+
+const factsOf = ({ strikes }: BidderRecord) => ({ [t('bidder.clear')]: String(strikes.length) });
 
 export function BidderPanel({ id }: { id: string }): VNode {
   const {
@@ -25,10 +28,15 @@ export function BidderPanel({ id }: { id: string }): VNode {
   if (!record) return hasFailed ? <WarningBanner text={t('reason.unavailable')} /> : <SkeletonRows count={1} />;
   const change = (request: () => Promise<BidderRecord>) => run(async () => setRecord(await request()));
   const { strikes, banned, shared_card: card, suspended_until_ms: untilMs } = record;
+  const refresh = async (): Promise<BidderRecord> => {
+    const current = await getBidderRecord(id);
+    setRecord(current);
+    return current;
+  };
   const clear = (): void =>
     confirmAction(
       { title: t('bidder.clear'), text: t('staff.clearStrikesText', { n: strikes.length }), yes: t('bidder.clear') },
-      () => change(() => clearStrikes(id)),
+      () => change(() => clearStrikes(id, record.etag).catch(explainOutdated(record, refresh, factsOf))),
     );
   return (
     <div class="stack" data-testid="bidder-record" data-strikes={strikes.length} data-banned={banned}>
