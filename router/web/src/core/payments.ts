@@ -26,7 +26,7 @@ export const cardLabel = ({ brand, last4 }: SavedCard): string =>
   `${BRANDS[brand] ?? brand.charAt(0).toUpperCase() + brand.slice(1)} •••• ${last4}`;
 
 /** What the buyer has to add next. A card is charged only for an order with an address, so the address comes first. */
-export function missingItem(wallet: Wallet, needs: WalletItem): WalletItem | undefined {
+export function missingItem(wallet: Pick<Wallet, WalletItem>, needs: WalletItem): WalletItem | undefined {
   if (!wallet.address) return 'address';
   return needs === 'card' && !wallet.card ? 'card' : undefined;
 }

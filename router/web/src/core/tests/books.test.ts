@@ -11,7 +11,13 @@ import {
 } from '../books';
 
 const usd = { currency: 'USD', pending: 0, held: 0, available: 0, owed: 2_000, commission_owed: 0 };
-const balance: SellerBalance = { seller: 'sue', currencies: [usd], new_seller_delay_ms: 0, stuck_orders: [] };
+const balance: SellerBalance = {
+  seller: 'sue',
+  currencies: [usd],
+  new_seller_delay_ms: 0,
+  stuck_orders: [],
+  etag: '1',
+};
 
 it('counts months at the chosen offset, across years and from a 31st', () => {
   const nowMs = Date.UTC(2026, 11, 31, 16);
