@@ -12,7 +12,7 @@ use super::spare_capacity::{self, SfuLoad};
 use super::streams::StreamAdapter;
 use crate::grpc::PeerPool;
 use auction::AuctionId;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use placement::{ClusterMap, NodeId, roster::Roster};
 use router_core::ports::{
@@ -26,6 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::timeout;
 
 /// How long an SFU that refused is tried last. The roster has its new load by then.
 const REFUSAL_TTL: Duration = Duration::from_secs(2);
@@ -35,6 +36,10 @@ const PLACEMENT_TTL: Duration = Duration::from_secs(300);
 const HINTS_MAX: usize = 8_192;
 /// Maximum capture mappings being fetched from other nodes. Further viewers go without until they ask again.
 const CAPTURE_FETCHES_MAX: usize = 256;
+/// Copies of an ingest report, so that a replaced publisher stays stopped when an SFU fails.
+const REPORT_COPIES: usize = 2;
+/// Shorter than the edge's timeout, so that a frozen SFU does not hide the other copy.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// A bounded set whose keys expire. It only guides the ranking, so it may forget early.
 struct ExpiringSet<K>(Mutex<HashMap<K, Instant>>);
@@ -209,15 +214,35 @@ impl SessionRouter {
         }
     }
 
-    /// The SFU that keeps an auction's ingest report, chosen by rendezvous hashing so that all edges agree.
-    fn report_keeper(&self, auction: &AuctionId) -> NodeId {
+    /// The SFUs that keep an auction's ingest report, chosen by rendezvous hashing so that all edges agree.
+    fn report_keepers(&self, auction: &AuctionId) -> Vec<NodeId> {
         let shard = self.map.borrow().shard_of(auction.as_str());
         let score = |node: &NodeId| placement::rank::score(shard, *node, 1);
         let roster = self.roster.borrow().clone();
         let reachable = roster.sfus().map(|sfu| sfu.id).filter(|id| !self.peers.is_down(*id));
-        reachable
-            .max_by(|a, b| score(a).total_cmp(&score(b)))
-            .unwrap_or(self.me)
+        let mut keepers: Vec<NodeId> = reachable.collect();
+        keepers.sort_by(|a, b| score(b).total_cmp(&score(a)));
+        keepers.truncate(REPORT_COPIES);
+        if keepers.is_empty() {
+            keepers.push(self.me);
+        }
+        keepers
+    }
+
+    async fn put_report_at(&self, keeper: NodeId, auction: &AuctionId, report: String) {
+        if let Some(local) = self.local.as_ref().filter(|_| keeper == self.me) {
+            local.put_ingest_report(auction, report).await;
+        } else if let Ok(peer) = self.peers.get(keeper) {
+            let _ = timeout(REPORT_TIMEOUT, peer.put_ingest_report(auction, report)).await;
+        }
+    }
+
+    async fn report_at(&self, keeper: NodeId, auction: &AuctionId) -> Option<(String, Duration)> {
+        if keeper == self.me {
+            return self.local.as_ref()?.ingest_report(auction).await;
+        }
+        let peer = self.peers.get(keeper).ok()?;
+        timeout(REPORT_TIMEOUT, peer.ingest_report(auction)).await.ok()?
     }
 
     /// The session's owner if it is another node, and the id to look up there.
@@ -274,20 +299,14 @@ impl Streams for SessionRouter {
     }
 
     async fn put_ingest_report(&self, auction: &AuctionId, report: String) {
-        let keeper = self.report_keeper(auction);
-        if let Some(local) = self.local.as_ref().filter(|_| keeper == self.me) {
-            local.put_ingest_report(auction, report).await;
-        } else if let Ok(peer) = self.peers.get(keeper) {
-            peer.put_ingest_report(auction, report).await;
-        }
+        let keepers = self.report_keepers(auction).into_iter();
+        join_all(keepers.map(|keeper| self.put_report_at(keeper, auction, report.clone()))).await;
     }
 
     async fn ingest_report(&self, auction: &AuctionId) -> Option<(String, Duration)> {
-        let keeper = self.report_keeper(auction);
-        if keeper == self.me {
-            return self.local.as_ref()?.ingest_report(auction).await;
-        }
-        self.peers.get(keeper).ok()?.ingest_report(auction).await
+        let keepers = self.report_keepers(auction).into_iter();
+        let copies = join_all(keepers.map(|keeper| self.report_at(keeper, auction))).await;
+        copies.into_iter().flatten().min_by_key(|(_, age)| *age)
     }
 
     async fn encoder_status(&self, auction: &AuctionId, origin: NodeId) -> Result<EncoderStatus, PortError> {

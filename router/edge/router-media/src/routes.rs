@@ -36,10 +36,12 @@ fn table() -> RouteTable<RouteState> {
 
 /// Routes that start a live video session.
 fn video_routes() -> Routes {
-    use crate::video::{encoder, gateway, stream_key, whip_whep};
+    use crate::video::{encoder, gateway, stream_key, takeover, whip_whep};
     mount(vec![
         routes!(stream_key::create),
         routes!(encoder::status),
+        routes!(takeover::stop_stream),
+        routes!(takeover::allow_keys),
         routes!(gateway::authorize_client),
         routes!(whip_whep::get_whip),
         with_options(routes!(whip_whep::publish), options(whip_whep::options)),

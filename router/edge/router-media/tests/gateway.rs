@@ -13,7 +13,7 @@ use router_testkit::{
 use serde_json::{Value, json};
 
 /// An edge with a gateway, and a registered seller with the live auctions `tea` and `cup`.
-async fn with_gateway() -> (TestEdge, TestUser) {
+pub(super) async fn with_gateway() -> (TestEdge, TestUser) {
     with_gateway_and(options()).await
 }
 
@@ -33,18 +33,18 @@ async fn with_gateway_and(base: Options) -> (TestEdge, TestUser) {
     (kit, seller)
 }
 
-async fn stream_key(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
+pub(super) async fn stream_key(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
     let path = format!("/api/v1/auctions/{auction}/stream-key");
     let (status, body) = kit.call(Method::POST, &path, Some(seller), json!({})).await;
     assert_eq!(status, 200, "{body}");
     body
 }
 
-fn gateway_key(stream_key: &Value) -> &str {
+pub(super) fn gateway_key(stream_key: &Value) -> &str {
     stream_key["rtmp_key"].as_str().unwrap().splitn(3, '.').last().unwrap()
 }
 
-async fn authorize(kit: &TestEdge, action: &str, path: &str, key: &str) -> (u16, Value) {
+pub(super) async fn authorize(kit: &TestEdge, action: &str, path: &str, key: &str) -> (u16, Value) {
     let body = json!({"action": action, "path": path, "query": format!("key={key}")});
     let (status, body) = kit.call(Method::POST, "/api/v1/gateway/authorize", None, body).await;
     assert!(key.is_empty() || !body.to_string().contains(key), "{body}");
@@ -116,7 +116,7 @@ async fn the_gateway_learns_of_a_publisher_a_close_and_a_ban() {
     assert_eq!((status, &body["code"]), (403, &json!("blocked")));
 }
 
-async fn encoder_status(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
+pub(super) async fn encoder_status(kit: &TestEdge, seller: &TestUser, auction: &str) -> Value {
     let path = format!("/api/v1/auctions/{auction}/encoder");
     let (status, body) = kit.call(Method::GET, &path, Some(seller), json!({})).await;
     assert_eq!(status, 200, "{body}");

@@ -11,4 +11,5 @@ mod media_jobs;
 mod publishing;
 mod recordings;
 mod small_chunks;
+mod takeover;
 mod upload_quota;

@@ -4,11 +4,12 @@ use super::{
     VideoState,
     gateway_warnings::{GatewayWarning, current_warnings},
     ingest_report::{EncoderProblem, current_problem},
+    takeover::load_broadcasts,
     whip_whep::{authorize, to_problem},
 };
 use auction::rules::phase::Access;
 use axum::extract::State;
-use futures_util::future::join;
+use futures_util::future::join3;
 use placement::NodeId;
 use router_auth::{AuthUser, visibility::authorize_read};
 use router_core::{
@@ -79,6 +80,10 @@ pub struct EncoderBody {
     unwatched_layers: u8,
     /// How far the video has fallen behind real time before it reaches the server. 0 if it keeps up.
     lag_ms: u64,
+    /// Whether an encoder that was replaced or stopped is refused until the seller allows it. Absent if none is, or while
+    /// another encoder is live.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    has_stopped_keys: Option<bool>,
 }
 
 impl EncoderBody {
@@ -102,6 +107,7 @@ impl EncoderBody {
             codec_unfit_for_hls: status.codec_unfit_for_hls,
             unwatched_layers: status.unwatched_layers,
             lag_ms: status.source_lag_ms,
+            has_stopped_keys: None,
         }
     }
 }
@@ -124,9 +130,14 @@ pub async fn status(
     let status = status.map_err(to_problem)?;
     let live = view.stream.is_some().then_some(status);
     let problem = current_problem(&*state.streams, &auction, &user.id, live);
-    let (problem, reported) = join(problem, current_warnings(&state, &auction)).await;
-    let reported = reported.unwrap_or_default();
-    Ok(axum::Json(EncoderBody::new(status, problem, &reported)))
+    let reported = current_warnings(&state, &auction);
+    let (problem, reported, broadcasts) = join3(problem, reported, load_broadcasts(&state, &auction)).await;
+    let (reported, broadcasts) = (reported.unwrap_or_default(), broadcasts.unwrap_or_default());
+    let is_encoder_live = live.is_some() && broadcasts.is_encoder_current();
+    Ok(axum::Json(EncoderBody {
+        has_stopped_keys: (broadcasts.has_stopped_keys() && !is_encoder_live).then_some(true),
+        ..EncoderBody::new(status, problem, &reported)
+    }))
 }
 
 #[cfg(test)]

@@ -4,8 +4,10 @@
 
 use super::{
     VideoState,
+    broadcasts::Source,
     gateway_warnings::{GatewayWarning, store_warnings},
     ingest_report::{EncoderProblem, IngestReport, report_refused_key},
+    takeover::load_broadcasts,
     whip_whep::authorize,
 };
 use auction::{AuctionView, Id, Reason, rules::phase::Access};
@@ -70,7 +72,8 @@ impl GatewayRequest {
 /// The gateway may admit the client.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct GatewayGrant {
-    /// Whether the show or auction has a publisher, which may be this gateway.
+    /// Whether the show or auction has a publisher, which may be this gateway. Also true while this key's stream is
+    /// stopped, so that the gateway waits.
     live: bool,
 }
 
@@ -122,6 +125,7 @@ pub(crate) async fn authorize_client(
     if request.action != "publish" {
         return Err(Problem::reason(Reason::Auth).with_detail("the gateway is only for publishing"));
     }
+    let source = Source::Gateway(token.expires_at_ms);
     let seller = state.authorizer.confirm_gateway_key(token).await.map_err(refusal)?;
     // Not a refusal, because a seller who signs out of their only browser does not mean to end the stream.
     let Some(seller) = seller else {
@@ -134,7 +138,10 @@ pub(crate) async fn authorize_client(
     if matches!(&view, Err(problem) if problem.status == StatusCode::FORBIDDEN.as_u16()) {
         report_expired_key(&state, &auction, &request).await;
     }
-    let live = view?.stream.is_some();
+    let live = view?.stream.is_some() || {
+        let broadcasts = load_broadcasts(&state, &auction).await;
+        broadcasts.is_some_and(|broadcasts| broadcasts.is_key_stopped(source))
+    };
     if let Some(GatewayReport { problem, warnings }) = request.report {
         let store_problem = IngestReport::Gateway(problem).store(&*state.streams, &auction);
         join(store_problem, store_warnings(&state, &auction, &warnings)).await;

@@ -4,11 +4,13 @@
 
 use super::{
     VideoState,
-    ingest_report::{PROBLEM_TTL, latest_report, store_report},
+    ingest_report::{PROBLEM_TTL, latest_report, report_id, store_report},
 };
-use auction::{AuctionId, Id};
+use auction::AuctionId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+const REPORT_PURPOSE: &str = "gateway warnings";
 
 /// The values of `EncoderWarning` that the gateway detects.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -23,21 +25,15 @@ pub(super) enum GatewayWarning {
     Unknown,
 }
 
-/// Reports share their ids with auctions, which sellers name. A signature is an id that no seller can guess.
-fn report_id(state: &VideoState, auction: &AuctionId) -> Option<Id> {
-    let signed = state.signer.sign("gateway warnings", auction.as_str());
-    Id::parse(signed.rsplit_once('.')?.1)
-}
-
 pub(super) async fn store_warnings(state: &VideoState, auction: &AuctionId, warnings: &BTreeSet<GatewayWarning>) {
-    if let Some(id) = report_id(state, auction) {
+    if let Some(id) = report_id(state, REPORT_PURPOSE, auction) {
         store_report(&*state.streams, &id, warnings).await;
     }
 }
 
 /// `None` if no gateway has reported on this auction lately.
 pub(super) async fn current_warnings(state: &VideoState, auction: &AuctionId) -> Option<Vec<GatewayWarning>> {
-    let id = report_id(state, auction)?;
+    let id = report_id(state, REPORT_PURPOSE, auction)?;
     let (warnings, age) = latest_report::<Vec<GatewayWarning>>(&*state.streams, &id).await?;
     (age < PROBLEM_TTL).then_some(warnings)
 }

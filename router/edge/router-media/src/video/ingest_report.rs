@@ -99,6 +99,13 @@ impl IngestReport {
     }
 }
 
+/// The id of a further report on an auction. Reports share their ids with auctions, which sellers name. A signature is an
+/// id that no seller can guess.
+pub(super) fn report_id(state: &VideoState, purpose: &str, auction: &AuctionId) -> Option<Id> {
+    let signed = state.signer.sign(purpose, auction.as_str());
+    Id::parse(signed.rsplit_once('.')?.1)
+}
+
 pub(super) async fn store_report<R: Serialize + Sync>(streams: &dyn Streams, id: &Id, report: &R) {
     if let Ok(json) = serde_json::to_string(report) {
         let _ = timeout(CALL_TIMEOUT, streams.put_ingest_report(id, json)).await;
@@ -158,19 +165,29 @@ async fn reported_problem(
         return Some(problem);
     };
     // A stream that is down for lack of frames keeps its session.
-    if let Some(node) = streams.session_node(&session)
-        && let Ok(Ok(status)) = timeout(CALL_TIMEOUT, streams.encoder_status(auction, node)).await
-        && status.video_stalled
-    {
+    if is_video_stalled(streams, auction, &session).await {
         return Some(EncoderProblem::NoVideo);
     }
     // A session that has ended is not expected to send anything.
-    let probe = streams.patch(&session, ice_session::probe_fragment("none"));
-    let is_open = matches!(
+    is_session_open(streams, &session).await.then_some(problem)
+}
+
+/// Whether the SFU of a publisher's session reports that no video arrives.
+pub(super) async fn is_video_stalled(streams: &dyn Streams, auction: &AuctionId, session: &str) -> bool {
+    let Some(node) = streams.session_node(session) else {
+        return false;
+    };
+    let status = timeout(CALL_TIMEOUT, streams.encoder_status(auction, node)).await;
+    matches!(status, Ok(Ok(status)) if status.video_stalled)
+}
+
+/// False also if the session's SFU does not respond.
+pub(super) async fn is_session_open(streams: &dyn Streams, session: &str) -> bool {
+    let probe = streams.patch(session, ice_session::probe_fragment("none"));
+    matches!(
         timeout(CALL_TIMEOUT, probe).await,
         Ok(Ok(_) | Err(PortError::Refused(_)))
-    );
-    is_open.then_some(problem)
+    )
 }
 
 #[cfg(test)]

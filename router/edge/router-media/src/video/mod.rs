@@ -1,5 +1,6 @@
 //! Signalling for live video: WHIP, WHEP, trickle ICE, ICE servers, stream keys and the ingest gateway.
 
+mod broadcasts;
 pub mod encoder;
 pub(crate) mod gateway;
 mod gateway_warnings;
@@ -7,6 +8,7 @@ pub(crate) mod ice_session;
 mod ingest_report;
 pub mod reserve;
 pub mod stream_key;
+pub(crate) mod takeover;
 pub mod whip_whep;
 
 use arc_swap::ArcSwap;

@@ -7,9 +7,12 @@
 //! A spectator who can play HLS is refused when the SFUs near capacity, which reserves the rest for bidders.
 
 use super::{
-    VideoState, ice_session,
+    VideoState,
+    broadcasts::Source,
+    ice_session,
     ingest_report::{IngestReport, report_refused_key},
     reserve::Client,
+    takeover::Admission,
 };
 use auction::{
     AuctionId, AuctionView, Reason, Rights,
@@ -47,6 +50,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 /// A publisher to the auction in the path, authenticated by an access token, or by its stream key or gateway key.
 pub(crate) struct Publisher {
     seller: User,
+    source: Source,
     gateway_key: Option<VerifiedToken>,
 }
 
@@ -74,22 +78,30 @@ impl Publisher {
         if gateway_key != Err(TokenError::Signature) {
             let key = gateway_key.map_err(invalid_token)?;
             let seller = state.authorizer.confirm_gateway_key(key.clone()).await?;
-            return Publisher::confirmed(seller, Some(key));
+            return Publisher::confirmed(seller, Source::Gateway(key.expires_at_ms), Some(key));
         }
         let (token, scope) = state.tokens.verify_publisher(token).map_err(invalid_token)?;
         if scope.as_ref().is_some_and(|scope| *scope != auction) {
             return Err(Problem::reason(Reason::Auth).with_detail("this stream key is for another auction"));
         }
-        let seller = match scope {
-            Some(_) => state.authorizer.confirm_gateway_key(token).await?,
-            None => state.authorizer.confirm_signed_in(token).await?,
-        };
-        Publisher::confirmed(seller, None)
+        let key = Source::Whip(token.expires_at_ms);
+        match scope {
+            Some(_) => Publisher::confirmed(state.authorizer.confirm_gateway_key(token).await?, key, None),
+            None => Publisher::confirmed(state.authorizer.confirm_signed_in(token).await?, Source::Unnamed, None),
+        }
     }
 
-    fn confirmed(seller: Option<User>, gateway_key: Option<VerifiedToken>) -> Result<Publisher, Problem> {
+    fn confirmed(
+        seller: Option<User>,
+        source: Source,
+        gateway_key: Option<VerifiedToken>,
+    ) -> Result<Publisher, Problem> {
         let seller = seller.ok_or_else(|| invalid_token(TokenError::Denied))?;
-        Ok(Publisher { seller, gateway_key })
+        Ok(Publisher {
+            seller,
+            source,
+            gateway_key,
+        })
     }
 
     /// All sellers share a gateway's address, so its offers are limited per seller instead.
@@ -112,7 +124,14 @@ pub fn authorize(view: &AuctionView, user: Option<&User>, action: Access) -> Res
         RoomId::Auction(_) | RoomId::Show(_) => Access::Publish,
     };
     check_access(view.phase, access).map_err(Problem::reason)?;
-    if action == Access::Publish && !owner.is_some_and(|owner| owner.rights.has(Rights::SELLER)) {
+    if action == Access::Publish {
+        authorize_seller(view, user)?;
+    }
+    Ok(())
+}
+
+pub(super) fn authorize_seller(view: &AuctionView, user: Option<&User>) -> Result<(), Problem> {
+    if !user.is_some_and(|user| user.id == view.definition.seller && user.rights.has(Rights::SELLER)) {
         return Err(Problem::reason(Reason::Auth).with_detail("only the auction's seller publishes"));
     }
     Ok(())
@@ -126,6 +145,24 @@ struct OfferQuery {
     region: Option<String>,
 }
 
+/// The part of an offer's query that only publishers send.
+#[derive(serde::Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+struct PublisherQuery {
+    /// A random number that the client chooses when the seller goes live, and repeats when it reconnects. Once the
+    /// broadcast has been replaced or stopped, its offers get `replaced`. Ignored with a stream key.
+    broadcast: Option<u32>,
+    /// The time since the seller went live. Send it with every offer of a broadcast but the first.
+    age_ms: Option<u64>,
+}
+
+/// Whether an offer is to publish or to watch.
+#[derive(Clone, Copy)]
+enum Purpose {
+    Publish(Source),
+    Watch,
+}
+
 /// A protocol that a viewer can play instead of WebRTC.
 #[derive(serde::Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
@@ -134,7 +171,7 @@ enum Fallback {
 }
 
 /// The part of an offer's query that only viewers send.
-#[derive(Default, serde::Deserialize, utoipa::IntoParams)]
+#[derive(serde::Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 struct ViewerQuery {
     /// Marks a spectator who can play HLS, and who gets `busy` when the SFUs near capacity. Bidders omit it.
@@ -151,18 +188,17 @@ async fn offer(
     user: Option<&User>,
     peer: IpAddr,
     quota: Result<(), Problem>,
-    (action, request): (Access, Request),
+    (purpose, request): (Purpose, Request),
 ) -> Result<Response, Problem> {
-    let span = if action == Access::Publish {
-        tracing::info_span!("edge.whip", %auction, outcome = Empty)
-    } else {
-        tracing::info_span!("edge.whep", %auction, outcome = Empty)
+    let span = match purpose {
+        Purpose::Publish(_) => tracing::info_span!("edge.whip", %auction, outcome = Empty),
+        Purpose::Watch => tracing::info_span!("edge.whep", %auction, outcome = Empty),
     };
     if let Some(parent) = trace_parent(request.headers()) {
         // Fails only if no tracing layer is installed, and then there is no trace to continue.
         let _ = span.set_parent(parent);
     }
-    let negotiation = negotiate(state, auction, user, peer, (action, request));
+    let negotiation = negotiate(state, auction, user, peer, (purpose, request));
     let response = match quota {
         Ok(()) => negotiation.instrument(span.clone()).await,
         Err(limited) => Err(limited),
@@ -180,29 +216,33 @@ async fn negotiate(
     auction: &AuctionId,
     user: Option<&User>,
     peer: IpAddr,
-    (action, request): (Access, Request),
+    (purpose, request): (Purpose, Request),
 ) -> Result<Response, Problem> {
-    let OfferQuery { region } = query(Query::try_from_uri(request.uri()))?;
-    let ViewerQuery { fallback, spectator } = match action {
-        Access::Watch => query(Query::try_from_uri(request.uri()))?,
-        _ => ViewerQuery::default(),
-    };
+    let uri = request.uri().clone();
+    let OfferQuery { region } = query(Query::try_from_uri(&uri))?;
     let sdp = text(state, request, "application/sdp").await?;
-    let check = |view: &AuctionView| authorize(view, user, action);
-    let view = if action == Access::Publish {
-        let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
-        show_rules::check_stream(&state.commerce, &state.options, &view).await?;
-        view
-    } else {
-        state.rooms.authorize_shared(auction, check).await?
-    };
     let tag = ice_session::tag(&sdp);
     let streams = &state.streams;
-    let result = if action == Access::Publish {
+    let result = if let Purpose::Publish(source) = purpose {
+        let PublisherQuery { broadcast, age_ms } = query(Query::try_from_uri(&uri))?;
+        let check = |view: &AuctionView| authorize(view, user, Access::Publish);
+        let view = authorize_read(&state.routes, auction, Freshness::AtLeast(0), check).await?;
+        show_rules::check_stream(&state.commerce, &state.options, &view).await?;
+        let (source, age_ms) = match (source, broadcast) {
+            (Source::Unnamed, Some(number)) => (Source::Studio(number), age_ms),
+            _ => (source, None),
+        };
+        let admission = Admission::check(state, &view, source, age_ms).await?;
         let answer = streams.publish(auction, region.as_deref(), sdp).await;
+        if let Ok(answer) = &answer {
+            admission.commit(state, auction, &answer.session).await?;
+        }
         IngestReport::of_offer(&answer).store(&**streams, auction).await;
         answer
     } else {
+        let ViewerQuery { fallback, spectator } = query(Query::try_from_uri(&uri))?;
+        let check = |view: &AuctionView| authorize(view, user, Access::Watch);
+        let view = state.rooms.authorize_shared(auction, check).await?;
         let origin = view.stream.as_ref().map(|(node, _)| NodeId(*node));
         let is_seller = user.is_some_and(|user| user.id == view.definition.seller);
         let mut reserved = None;
@@ -313,9 +353,11 @@ pub(super) fn to_problem(error: PortError) -> Problem {
 }
 
 /// Publish the seller's stream (WHIP).
-#[utoipa::path(post, path = "/whip/{id}", tag = "media", params(("id" = String, Path), OfferQuery),
+///
+/// A new broadcast or stream key replaces the current one, whose offers then get 409 `replaced`.
+#[utoipa::path(post, path = "/whip/{id}", tag = "media", params(("id" = String, Path), OfferQuery, PublisherQuery),
     request_body(content = String, content_type = "application/sdp"),
-    responses((status = 201, body = String, content_type = "application/sdp"), Problems<401, 403, 415>))]
+    responses((status = 201, body = String, content_type = "application/sdp"), Problems<401, 403, 409, 415>))]
 pub(crate) async fn publish(
     State(state): State<Arc<VideoState>>,
     AuctionPath(auction): AuctionPath,
@@ -325,7 +367,8 @@ pub(crate) async fn publish(
 ) -> Result<Response, Problem> {
     let quota = publisher.check_rate(&state, peer);
     let seller = Some(&publisher.seller);
-    offer(&state, &auction, seller, peer, quota, (Access::Publish, request)).await
+    let purpose = Purpose::Publish(publisher.source);
+    offer(&state, &auction, seller, peer, quota, (purpose, request)).await
 }
 
 /// Watch a stream (WHEP).
@@ -343,7 +386,7 @@ pub(crate) async fn watch(
     request: Request,
 ) -> Result<Response, Problem> {
     let quota = state.limits.check_offer(peer);
-    offer(&state, &auction, user.as_ref(), peer, quota, (Access::Watch, request)).await
+    offer(&state, &auction, user.as_ref(), peer, quota, (Purpose::Watch, request)).await
 }
 
 /// Check the WHIP endpoint. It has no representation (RFC 9725, section 4.1).
