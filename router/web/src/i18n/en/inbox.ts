@@ -119,7 +119,8 @@ export const inbox = {
   'email.topic.disputes': 'Disputes',
   'email.topic.disputes.hint': 'Reported problems, chargebacks and their outcomes',
   'unsubscribe.title': 'Unsubscribe',
-  'unsubscribe.text': 'This stops all email about your bids and orders, including declined cards and payment deadlines.',
+  'unsubscribe.text':
+    'This stops all email about your bids and orders, including declined cards and payment deadlines.',
   'unsubscribe.confirm': 'Stop all email',
   'unsubscribe.done': 'You’re unsubscribed. Updates still appear under Activity.',
   'unsubscribe.topic.text': 'This stops email about “{topic}”. Your other emails won’t change.',
