@@ -13,6 +13,7 @@ import { openSignIn } from '../state/chrome';
 import { needsName } from '../state/newaccount';
 import { Down, Gavel, More, Send, Shield } from './icons';
 import { lazy } from './kit/lazy';
+import { userName } from './kit/names';
 import { eventText } from './log';
 import '../styles/chat.css';
 
@@ -78,7 +79,7 @@ export function Chat({ room, overlay = false }: { room: Channel; overlay?: boole
             <Fragment key={lineKey(line)}>
               {chatBreaks.includes(lineKey(line)) && <li class="chat-note">{t('room.chatBreak')}</li>}
               <li class={line.announcement ? 'loud' : ''}>
-                <Message room={room} from={line.from} name={line.name || t('person.member')} text={line.text} />
+                <Message room={room} from={line.from} name={line.name} text={line.text} />
                 {canModerate && <LineMenu name={line.name} onClick={() => select(line)} />}
               </li>
             </Fragment>
@@ -103,13 +104,13 @@ function Message({ room, from, name, text }: { room: Channel; from: string; name
   const isSeller = from === room.seller.value;
   const isHost = room.feed.value.house?.moderators.includes(from);
   // Guests may take any name, so a shared one carries the same suffix as in the bid history.
-  const suffix = isSeller ? '' : tailIfAmbiguous(from, name);
+  const suffix = isSeller ? '' : tailIfAmbiguous(from, name || undefined);
   return (
     <>
-      <bdi class="who" style={{ '--hue': hue(from) }}>{name}{suffix && <small>·{suffix}</small>}</bdi>
+      <bdi class="who" style={{ '--hue': hue(from) }}>{name || userName(from, '')}{suffix && <small>·{suffix}</small>}</bdi>
       {isSeller && <span class="chat-host">{t('room.seller')}</span>}
       {isHost && !isSeller && <span class="chat-host">{t('room.moderator')}</span>}
-      {!isSeller && isGuest(from) && <span class="chat-guest">{t('person.guest')}</span>}
+      {!isSeller && name && isGuest(from) && <span class="chat-guest">{t('person.guest')}</span>}
       <bdi class="said">{text}</bdi>
     </>
   );
@@ -202,7 +203,7 @@ function Archive({ room, minLines, onOpen, onSelect }: { room: Channel; minLines
         <ol data-testid="chat-past">
           {lines.map((line) => (
             <li key={lineKey(line)} class={line.deleted_by == null ? '' : 'gone'} title={when(line.at_ms)}>
-              <Message room={room} from={line.from} name={line.name || t('person.member')} text={line.text} />
+              <Message room={room} from={line.from} name={line.name} text={line.text} />
               {onSelect && (line.deleted_by == null || (isModerator.value && line.text !== '')) && <LineMenu name={line.name} onClick={() => onSelect(line)} />}
             </li>
           ))}
