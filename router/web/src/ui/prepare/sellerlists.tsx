@@ -13,14 +13,7 @@ import { ErrorLine, SkeletonRows } from '../kit/states';
 import { ListEditor } from './listeditor';
 
 const POLL_MS = 15_000;
-const NAMES_PER_REQUEST = 50;
 const LISTS = ['barred', 'words', 'moderators'] as const;
-
-async function findAllNames(ids: string[]): Promise<void> {
-  for (let start = 0; start < ids.length; start += NAMES_PER_REQUEST) {
-    await findNames(ids.slice(start, start + NAMES_PER_REQUEST), listNames);
-  }
-}
 
 export function SellerListsPage({ seller }: { seller: string }): VNode {
   const { data: lists, hasFailed, reload } = usePolling(POLL_MS, (signal) => getSellerLists(seller, signal), [seller]);
@@ -30,7 +23,7 @@ export function SellerListsPage({ seller }: { seller: string }): VNode {
   const suggested = (list: ListChange['list']): string[] =>
     [...new Set(found?.[list])].filter((value) => !lists?.[list].includes(value));
   const people = [lists, found].flatMap((source) => (source ? [...source.moderators, ...source.barred] : []));
-  useEffect(() => void findAllNames(people), [people.join()]);
+  useEffect(() => void findNames(people, listNames), [people.join()]);
   const change = async (request: ListChange): Promise<void> => {
     // A change that has timed out may still have been stored.
     await changeSellerList(seller, request).finally(() => reload());
