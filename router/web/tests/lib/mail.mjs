@@ -152,7 +152,8 @@ async function unsubscribe(site, reader, { page }) {
   await confirm();
   await page.click('[data-topic=disputes][aria-checked=false]');
   await site.capture(page, 'email-settings', '[data-topic=disputes][data-channel=email][aria-checked=true]');
-  assert.deepEqual(await offTopics(), ['payments', 'purchases', 'sales', 'messages', 'reminders', 'following']);
+  const stillOff = ['payments', 'purchases', 'sales', 'messages', 'bids', 'reminders', 'following'];
+  assert.deepEqual(await offTopics(), stillOff);
 }
 
 async function recoverFromComplaint(site, operator, { page }) {
