@@ -70,7 +70,7 @@ async fn a_second_relisting_leaves_a_label_to_the_lot_that_took_it() {
     assert_eq!(label(&show, "b", Some("1a")).await["lots"][1]["label"], "1a");
     let again = show.post("/lots/a/relist", json!({})).await;
     assert_eq!(again["lots"][2]["number"], 3, "{again}");
-    assert_eq!(again["lots"][2]["label"], Value::Null);
+    assert_eq!(again["lots"][2]["label"], "1a-2");
 }
 
 #[tokio::test]

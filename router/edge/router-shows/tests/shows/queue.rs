@@ -70,7 +70,10 @@ async fn a_removal_takes_all_of_its_lots_or_none() {
         );
     }
     assert_eq!(show.phase("c"), Phase::Draft);
-    assert_eq!(numbers(&show.post("/lots", json!({"auction": "d"})).await), [1, 2, 3]);
+    show.kit.draft(&show.seller, "e").await;
+    assert_eq!(numbers(&show.post("/lots", json!({"auction": "e"})).await), [1, 2, 3]);
+    let returned = show.post("/lots", json!({"auction": "c"})).await;
+    assert_eq!(returned["lots"][3]["label"], "3-2");
 }
 
 #[tokio::test]
