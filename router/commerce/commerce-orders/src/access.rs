@@ -6,7 +6,7 @@ use super::{
     guests::party_ids,
     handover::await_handover,
     operations::LoadOrder,
-    records::{Offer, Purchase, Sale},
+    records::{Offer, Purchase, Sale, list_name},
     store,
     terms::SellerSettings,
 };
@@ -97,7 +97,7 @@ impl Access {
             None => seller_of_lost_auction(cx, &target.auction, &party_ids).await?,
         };
         if let Some(erased_ms) = erased_ms
-            && has_bought_by(cx, &seller, &target.auction, &caller.id, erased_ms).await?
+            && is_erased_purchase(cx, &seller, &target.auction, &caller.id, erased_ms).await?
         {
             return Err(Error::NotSold);
         }
@@ -226,8 +226,8 @@ async fn previous_account_erased_ms(cx: &Context, user: &Id) -> Result<Option<u6
     Ok(status.erased_ms.filter(|_| !has_left))
 }
 
-/// Whether `buyer` had an order for the lot at `at_ms`.
-async fn has_bought_by(cx: &Context, seller: &Id, lot: &AuctionId, buyer: &Id, at_ms: u64) -> Result<bool> {
+/// Whether an erasure at `at_ms` has taken the lot out of `buyer`'s purchases.
+async fn is_erased_purchase(cx: &Context, seller: &Id, lot: &AuctionId, buyer: &Id, at_ms: u64) -> Result<bool> {
     let sale = cx.records.get::<Sale>(seller, lot.as_str()).await?;
     let offers = sale.map(|sale| sale.value.offers).unwrap_or_default();
     let Some(at) = offers.iter().rfind(|offer| offer.buyer == *buyer).map(|offer| offer.at) else {
@@ -237,7 +237,10 @@ async fn has_bought_by(cx: &Context, seller: &Id, lot: &AuctionId, buyer: &Id, a
         seller: seller.clone(),
         order: at.order,
     };
-    Ok(cx.call(&load).await?.lines[at.line].created_ms <= at_ms)
+    let order = cx.call(&load).await?;
+    let line = &order.lines[at.line];
+    // A later offer to a runner-up has the time of the close too, but is listed.
+    Ok(line.created_ms <= at_ms && cx.records.get::<Purchase>(buyer, &list_name(line)).await?.is_none())
 }
 
 /// An order outlives an auction that a recovery has lost. Its parties then find it through their own partitions.

@@ -248,3 +248,23 @@ async fn a_name_that_is_only_at_user_info_is_used() {
     let (_, session) = site.kit.call(Method::POST, "/api/v1/auth/refresh", None, body).await;
     assert_eq!(session["user"]["name"], "Ann", "{session}");
 }
+
+#[tokio::test]
+async fn a_sign_in_after_an_erasure_does_not_restore_the_name() {
+    let mut site = Site::start().await;
+    let mut users = Vec::new();
+    for is_erased in [false, true] {
+        let arrival = site.sign_in().await;
+        let body = json!({"refresh_token": arrival.split_once("#signed-in=").unwrap().1});
+        let (_, session) = site.kit.call(Method::POST, "/api/v1/auth/refresh", None, body).await;
+        users.push(session["user"].clone());
+        if !is_erased {
+            let request = site.kit.http.delete(site.kit.url("/api/v1/me"));
+            let response = request.bearer_auth(session["token"].as_str().unwrap()).send().await;
+            assert_eq!(response.unwrap().status(), 204);
+        }
+    }
+    assert_eq!(users[0]["id"], users[1]["id"]);
+    assert_eq!(users[0]["name"], "Ann");
+    assert_ne!(users[1]["name"], "Ann");
+}

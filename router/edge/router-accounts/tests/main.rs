@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod erased_names;
 mod export;
+mod guests;
 mod handles;
 mod identities;
 mod login;
@@ -11,4 +13,5 @@ mod name_policy;
 mod names;
 mod providers;
 mod push;
+mod refresh;
 mod summary;
