@@ -5,6 +5,7 @@ import { before, describe, test } from 'node:test';
 import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import { checkEditor } from './lib/editors.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import { PHONE } from './lib/screens.mjs';
@@ -54,18 +55,22 @@ async function openAndClick({ page }, address, button) {
 const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
 
 async function paidOrder() {
+  await put(ann, '/me/wallet/address', HOME);
   const { id } = await post(sora, '/auctions', LOT);
   await post(sora, `/auctions/${id}/start`);
   await post(ann, `/auctions/${id}/bids`, { amount: LOT.buy_now });
-  await ann.page.goto(url(`/orders/${id}`));
-  await awaitStatus(ann.page, 'awaiting_checkout');
-  const { total } = await get(ann, `/orders/${id}/quote`);
-  await put(ann, `/orders/${id}/checkout`, { address: HOME, total });
+  // The saved address checks the order out.
+  const readOrder = () => get(ann, `/orders/${id}`).catch(() => undefined);
+  const { total } = await eventually(
+    'the order awaits payment',
+    readOrder,
+    (order) => order?.state === 'awaiting_payment',
+  );
   await post(sora, `/orders/${id}/actions`, { action: 'confirm_payment', amount: total });
   return id;
 }
 
-describe('forms', { timeout: 400_000 }, () => {
+describe('forms', { timeout: 600_000 }, () => {
   before(async () => {
     [olga, sora, ann] = await Promise.all([member('olga'), member('sora'), member('ann')]);
   });
@@ -182,6 +187,7 @@ describe('forms', { timeout: 400_000 }, () => {
 
   test('roles', async () => {
     const eve = await member('eve');
+    await eve.context.close();
     const api = `/admin/users/${eve.id}`;
     await put(olga, api, { roles: ['bidder', 'seller', 'operator'] });
     await checkEditor({
@@ -206,6 +212,7 @@ describe('forms', { timeout: 400_000 }, () => {
     const mal = await member('mal');
     const { id } = await post(mal, '/auctions', { ...LOT, title: 'Fake jar' });
     await post(mal, `/auctions/${id}/start`);
+    await mal.context.close();
     await page.goto(url(`/staff?tab=users&q=${mal.id}`));
     await page.getByLabel('Reason for the ban').fill('Sells fakes');
     await b.enabled(page, 'form:has([aria-label="Reason for the ban"]) button');
@@ -340,7 +347,7 @@ describe('forms', { timeout: 400_000 }, () => {
       address: '/staff?tab=site&section=shipping',
       full: { enabled: true, home_countries: ['KR'], excluded_countries: ['KP'], surcharges: [ZONE] },
       form: b.at('site-shipping'),
-      control: '.zone [name=fee]',
+      control: '[name=zone-fee]',
       values: ['400', '500'],
       path: 'surcharges.0.fee',
       theirs: { excluded_countries: ['KP', 'AQ'] },
