@@ -23,9 +23,7 @@ const subjectsIn = (what: string): AuditSubject[] =>
 /** Looks up the names of the actors and the users in a page of entries. */
 export async function findAuditNames(entries: { who: string; what: string }[]): Promise<void> {
   const users = entries.flatMap(({ what }) => subjectsIn(what)).filter(({ kind }) => kind === 'user');
-  const ids = [...new Set([...entries.map(({ who }) => who), ...users.map(({ id }) => id)])];
-  const batches = Array.from({ length: Math.ceil(ids.length / 50) }, (_, at) => ids.slice(at * 50, (at + 1) * 50));
-  await Promise.all(batches.map((batch) => findNames(batch, listNames)));
+  await findNames([...entries.map(({ who }) => who), ...users.map(({ id }) => id)], listNames);
 }
 
 /** A node and a certificate's holder have no account. A user's id is never shown, because an old guest's has a name. */
