@@ -63,6 +63,12 @@ test('a show’s card has the sales of its recap, and neither counts a sale that
   await page.waitForSelector(`.recap-summary:has-text("${standing.length} lots sold · ${total}")`);
 });
 
+test('a packing slip has the total that was charged', LIMIT, async () => {
+  const { total } = await site.awaitState('Paid', 'paid');
+  await page.goto(shop.url(`/sales?show=${site.show}&slips=all`));
+  assert.equal(await page.getAttribute(`.slip ${b.at('total')}`, 'data-minor'), String(total));
+});
+
 test('a lot’s number in Parcels has a badge in both themes', LIMIT, async () => {
   await page.goto(shop.url(`/sales?show=${site.show}`));
   const badge = page.locator('.parcel-lot-links .lot-number').first();
