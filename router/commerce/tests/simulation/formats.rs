@@ -32,6 +32,7 @@ use commerce::{
     ports::cards::Chargeback,
     records::{RecordKind, kind::encode},
 };
+use commerce_types::etag::Precondition;
 use marketplace::{
     outbox::{JOB_KIND, due_and_body, job_name, job_value, queue_and_type},
     record::{Change, RecordCommit},
@@ -136,7 +137,15 @@ async fn write_every_format(world: &World) {
             auction: id("lot0"),
             offer: None,
         };
-        ratings::rate(&commerce, &target, &buyer, 4, "Chipped".into()).await
+        ratings::rate(
+            &commerce,
+            &target,
+            &buyer,
+            4,
+            "Chipped".into(),
+            &Precondition::default(),
+        )
+        .await
     };
     world.spawn_on(0, None, after_sale).await.unwrap().unwrap();
     sleep_ms(10_000).await;

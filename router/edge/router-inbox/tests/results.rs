@@ -5,7 +5,7 @@ use auction::Action;
 use reqwest::Method;
 use router_core::util::time::wall_ms;
 use router_testkit::{
-    harness::{TestUser, item},
+    harness::{TestUser, item, send_json},
     shop::Shop,
 };
 use serde_json::{Value, json};
@@ -228,9 +228,13 @@ async fn each_refund_has_its_own_notice_and_amount() {
         items
     };
     let mut earlier = Vec::new();
-    for amount in [2_000, 3_000, 3_000] {
+    for (key, amount) in [("a", 2_000), ("b", 3_000), ("c", 3_000)] {
         let refund = json!({"action": "refund_part", "amount": amount});
-        shop.ok(Method::POST, "orders/jar/actions", &shop.seller, refund).await;
+        for _attempt in 0..2 {
+            let request = shop.edge.request(Method::POST, "orders/jar/actions", &shop.seller);
+            let (status, body) = send_json(request.header("idempotency-key", key).json(&refund)).await;
+            assert_eq!(status, 200, "{body}");
+        }
         let now = refunds().await;
         assert_eq!(now[..now.len() - 1], earlier);
         earlier = now;

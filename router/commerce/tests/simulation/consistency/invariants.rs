@@ -24,6 +24,7 @@ use commerce::{
         model::Action,
     },
 };
+use commerce_types::etag::Precondition;
 use marketplace::{
     account::{AccountOp, Relations},
     outbox::{ACCOUNT_CHANGED, queue_and_type},
@@ -71,7 +72,9 @@ async fn rate_and_report(cx: Arc<Commerce>) {
         (OrderRef { auction, offer: None }, Caller { id, is_operator })
     };
     let (order, buyer) = party("rated", "m-ann");
-    ratings::rate(&cx, &order, &buyer, 4, "Fine".into()).await.unwrap();
+    ratings::rate(&cx, &order, &buyer, 4, "Fine".into(), &Precondition::default())
+        .await
+        .unwrap();
     let (order, buyer) = party("disputed", "m-bob");
     let (text, problem) = ("Broken".into(), Some(ProblemReason::Damaged));
     let report = NewMessage {

@@ -26,6 +26,7 @@ use commerce::{
     },
     ports::cards::Chargeback,
 };
+use commerce_types::etag::Precondition;
 use std::sync::Arc;
 
 const PAUSE_MS: u64 = 30_000;
@@ -106,7 +107,17 @@ async fn rate_and_charge_back(world: &Arc<World>) {
         id: id(user),
         is_operator: false,
     };
-    let rate = |cx: Arc<Commerce>| async move { ratings::rate(&cx, &target(), &caller(BUYER), 5, String::new()).await };
+    let rate = |cx: Arc<Commerce>| async move {
+        ratings::rate(
+            &cx,
+            &target(),
+            &caller(BUYER),
+            5,
+            String::new(),
+            &Precondition::default(),
+        )
+        .await
+    };
     world.spawn_on(0, None, rate).await.unwrap().unwrap();
     sleep_ms(PAUSE_MS).await;
     let due_ms = world.now_ms() + 7 * 24 * HOUR_MS;
@@ -125,7 +136,15 @@ async fn rate_and_charge_back(world: &Arc<World>) {
     world.send_payment_event(&hold).await;
     sleep_ms(PAUSE_MS).await;
     let write = |cx: Arc<Commerce>| async move {
-        evidence::write_statement(&cx, &target(), &caller(SELLER), &dispute, "It arrived".into()).await
+        evidence::write_statement(
+            &cx,
+            &target(),
+            &caller(SELLER),
+            &dispute,
+            "It arrived".into(),
+            &Precondition::default(),
+        )
+        .await
     };
     world.spawn_on(0, None, write).await.unwrap().unwrap();
     world.with_processor(|processor| {
