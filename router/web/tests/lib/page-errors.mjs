@@ -35,6 +35,8 @@ export async function startErrorProxy(t, upstream) {
     }
     const options = { method, headers: { ...headers, 'accept-encoding': 'identity' }, agent: false };
     const forwarded = request(upstream + url, options, async (response) => {
+      // The browser has cancelled the request.
+      if (outgoing.destroyed) return void response.destroy();
       const isPage = response.headers['content-type']?.startsWith('text/html');
       if (isPage) delete response.headers['content-length'];
       outgoing.writeHead(response.statusCode, response.headers);
