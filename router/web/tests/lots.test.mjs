@@ -355,6 +355,8 @@ test('a price that cards cannot be charged is refused at its field, and in its r
   const open = async () => {
     await page.reload();
     await page.setInputFiles(b.at('import-file'), csv('Title,Starting bid\nJar,₩5000\nCup,₩10\nBowl,₩7000'));
+    // The importer first asks about a price that is far from the others.
+    await page.getByRole('dialog').getByRole('button', { name: 'Import', exact: true }).click();
     await confirmImport(page);
   };
   page.on('dialog', (dialog) => dialog.accept());
