@@ -248,7 +248,9 @@ fn assert_live_lines_have_their_sales(world: &World) {
 #[test]
 fn shards_from_different_moments_are_repaired() {
     let mut found = BTreeSet::new();
-    for seed in crate::seeds() {
+    // Some kinds of violation are too rare for the default number of seeds.
+    let seeds = crate::seeds();
+    for seed in seeds.start..seeds.end + 4 {
         // A provider's books are not rewound, and reconciling them is another command.
         let config = Config {
             has_provider: false,
