@@ -10485,6 +10485,11 @@ export interface components {
         };
         /** @description One lot of a parcel. Amounts are in minor units. */
         ParcelLot: {
+            /**
+             * Format: int64
+             * @description The tax on top of the price and the shipping fee.
+             */
+            added_tax?: number;
             /** Format: int64 */
             amount: number;
             auction: string;
