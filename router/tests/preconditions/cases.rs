@@ -26,8 +26,6 @@ pub(super) struct Case {
     pub(super) write: Write,
     /// What the audit entry of `write` must say.
     pub(super) audit_text: Option<&'static str>,
-    /// Whether a retry of `write` succeeds too.
-    pub(super) can_repeat: bool,
 }
 
 impl Case {
@@ -46,7 +44,6 @@ impl Case {
             meanwhile: put(meanwhile),
             write: put(write),
             audit_text: None,
-            can_repeat: true,
         }
     }
 
@@ -258,11 +255,7 @@ fn moderation(shop: &Shop, operator: &TestUser, buyer: &TestUser) -> Vec<Case> {
     vec![
         Case::put("putAdminUser", &format!("admin/users/{}", buyer.id), operator, roles)
             .audited("to bidder, operator [previous_roles: bidder]"),
-        // The case is no longer open.
-        Case {
-            can_repeat: false,
-            ..dismissal
-        },
+        dismissal,
     ]
 }
 

@@ -63,8 +63,11 @@ async fn check(shop: &Shop, case: &Case) {
         assert!(log[0].contains(decision), "{name}: {}", log[0]);
     }
     let (status, body) = send(shop, &case.write, &current, &format!("{name}-3")).await;
-    assert_eq!(status < 300, case.can_repeat, "{name}, a retry: {status} {body}");
-    assert_ne!(status, 412, "{name}, a retry");
+    assert!(status < 300, "{name}, a retry: {status} {body}");
+    if ["postOrderActions", "postAdminUserBalanceActions"].contains(&name) {
+        let log = audit_log(&shop.edge, "kind=action").await;
+        assert!(log[0].ends_with("effect: repeat]"), "{name}: {}", log[0]);
+    }
 }
 
 #[tokio::test]
@@ -108,6 +111,19 @@ async fn every_write_refuses_a_stale_tag_or_is_exempt() {
         unexplained.is_empty(),
         "say what the audit entries of {unexplained:?} record of their decision"
     );
+}
+
+#[tokio::test]
+async fn a_case_that_a_colleague_has_closed_is_stale() {
+    let shop = cases::shop().await;
+    let cases = cases::all(&shop).await;
+    let found = cases.iter().find(|case| case.operation == "postAdminReportResolve");
+    let case = found.unwrap();
+    let shown = current_etag(&shop, case).await;
+    let colleague = shop.edge.staff("mona", auction::Rights::MODERATOR);
+    shop.ok(Method::POST, &case.write.path, &colleague, case.write.body.clone())
+        .await;
+    assert_eq!(send(&shop, &case.write, &shown, "late").await.0, 412);
 }
 
 #[tokio::test]

@@ -152,6 +152,17 @@ pub async fn act(
     act_if(cx, target, caller, action, key, &Precondition::default()).await
 }
 
+fn request_id(target: &OrderRef, caller: &Caller, action: ActionName, key: &str) -> String {
+    commerce_types::ids::short_hash(&format!("{} {} {action:?} {key}", caller.id, target.auction), 8)
+}
+
+/// Whether the request with this key has changed the order already, so that it will change nothing.
+#[must_use]
+pub fn is_repeat(view: &OrderView, target: &OrderRef, caller: &Caller, action: &Action, key: &str) -> bool {
+    let id = request_id(target, caller, action.name(), key);
+    view.order.requests.contains(&id)
+}
+
 /// Like [`act`], unless the order has changed since it was read.
 #[erased::boxed]
 pub async fn act_if(
@@ -163,13 +174,13 @@ pub async fn act_if(
     precondition: &Precondition,
 ) -> Result<OrderView> {
     let is_payment = action.name() == ActionName::Pay;
-    let request = format!("{} {} {:?}", caller.id, target.auction, action.name());
     let key = key.map_or_else(|| cx.ports.cluster.random_up_to(u64::MAX).to_string(), String::from);
+    let request_id = request_id(target, caller, action.name(), &key);
     let (access, action) = tokio::try_join!(Access::new(cx, target, caller), with_card(cx, caller, action))?;
     let operation = ApplyAction {
         access,
         action,
-        request_id: commerce_types::ids::short_hash(&format!("{request} {key}"), 8),
+        request_id,
     };
     Box::pin(operation.close_partial_pages(cx)).await?;
     let mut view = match operation.call(cx, precondition).await {

@@ -14,9 +14,15 @@ pub use entry::{AuditKind, AuditRecord};
 pub use log::{AuditLog, AuditedAction, PersonalData};
 
 use commerce_core::registry::Registry;
+use router_core::audit_text::Sentence;
 
 pub fn register_kinds(registry: &mut Registry) {
     registry.kind::<AuditRecord>().kind::<store::ImportedBatch>();
+}
+
+/// Marks the entry of a retry, so that a reader does not count its amount twice.
+pub fn note_repeat(what: Sentence, is_repeat: bool) -> Sentence {
+    if is_repeat { what.with("effect", "repeat") } else { what }
 }
 
 /// How an entry names an order: its auction, and the number of a second-chance offer.

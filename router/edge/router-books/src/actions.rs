@@ -14,6 +14,7 @@ use commerce::{
     },
     records::RecordKind,
 };
+use router_audit::note_repeat;
 use router_auth::AuthUser;
 use router_core::{
     audit_text::Sentence,
@@ -200,6 +201,8 @@ pub(crate) async fn act(
             what = what.with_amount(credit.amount, &credit.currency);
         }
     }
+    let is_repeat = operation.is_repeat(&state.commerce).await?;
+    let what = note_repeat(what, is_repeat);
     let entry = state.audit.begin(&user, what, Some(&reason)).await?;
     entry
         .finish(state.commerce.call_if(&operation, &precondition).await)

@@ -7,10 +7,10 @@ use crate::{
 use auction::Id;
 use axum::extract::{Query, State, rejection::QueryRejection};
 use commerce::orders::{
-    balances::{self, PayoutBlock, PayoutStanding, Wait},
+    balances::{self, PayoutBlock, Wait},
     model::Money,
     order_number,
-    staff::decisions_etag,
+    staff::balance_etag,
 };
 use router_auth::{AuthUser, User};
 use router_core::http::{
@@ -159,8 +159,7 @@ pub(crate) struct SellerBalance {
 
 pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Result<SellerBalance, Problem> {
     // It is read first, so that the tag is never newer than the figures.
-    let standing = state.commerce.records.get::<PayoutStanding>(&seller, "").await?;
-    let standing = standing.map(|stored| stored.value).unwrap_or_default();
+    let etag = balance_etag(&state.commerce, &seller).await?;
     let pending_credits = pending_credits::read(&state.commerce, reader, &seller).await?;
     let balance = balances::read(&state.commerce, &seller).await?;
     let currencies = balance.currencies.into_iter().map(|(currency, sums)| CurrencyBalance {
@@ -183,7 +182,7 @@ pub(crate) async fn read(state: &BooksState, reader: &User, seller: Id) -> Resul
     let terms = balances::earning_terms(&state.commerce);
     let stuck = balance.stuck.into_iter();
     Ok(SellerBalance {
-        etag: decisions_etag(&standing).into(),
+        etag: etag.into(),
         pending_credits,
         seller: String::from(&seller),
         currencies: currencies.collect(),

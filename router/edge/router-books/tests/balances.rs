@@ -110,3 +110,23 @@ async fn paid_commission_is_recorded_once_and_bad_requests_name_their_field() {
     assert_eq!(try_action(&site, mistyped, Some("b"), &paid).await.0, 404);
     assert_eq!(site.balance().await, [0, 0, 0, 0, 60]);
 }
+
+#[tokio::test]
+async fn a_release_does_not_waive_a_ban_that_its_operator_has_not_seen() {
+    let (site, _stripe) = Books::with_cards().await;
+    site.decide("hold", None).await;
+    let balance = format!("balance?seller={}", site.seller.id);
+    let shown = site.get(&balance, &site.operator).await;
+    let account = format!("admin/users/{}", site.seller.id);
+    site.edge
+        .ok(Method::PUT, &account, &site.operator, json!({"blocked": "fraud"}))
+        .await;
+    site.settle().await;
+    let current = site.get(&balance, &site.operator).await;
+    for (read, status) in [(shown, 412), (current, 200)] {
+        let request = site.edge.request(Method::POST, &site.actions_path(), &site.operator);
+        let request = request.header("if-match", read["etag"].to_string());
+        let release = json!({"action": "release", "reason": "Reviewed"});
+        assert_eq!(send_json(request.json(&release)).await.0, status);
+    }
+}

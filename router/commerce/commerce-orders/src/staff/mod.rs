@@ -13,7 +13,7 @@ use crate::{
 };
 use auction::{Currency, Id, money::MONEY_MAX};
 use commerce_core::{
-    context::{Conditional, Operation, Transaction},
+    context::{Conditional, Context, Operation, Transaction},
     guest_owner::check_not_a_party,
     registry::Registry,
     seller_status::SellerStatus,
@@ -88,6 +88,21 @@ fn checked(amount: u64, most: Money, what: &str) -> Result<Money> {
 }
 
 impl ChangeBalance {
+    /// The id of the request, and its entry in [`PayoutStanding::requests`], which starts with that id.
+    fn request_entry(&self) -> (String, String) {
+        let request = short_hash(&format!("{} {}", self.by, self.key), 8);
+        let content = format!("{request}.{}", short_hash(&format!("{:?}", self.change), 4));
+        (request, content)
+    }
+
+    /// Whether this request has been applied already, so that it will change nothing.
+    #[erased::boxed]
+    pub async fn is_repeat(&self, cx: &Context) -> Result<bool> {
+        let (_, content) = self.request_entry();
+        let stored = cx.records.get::<PayoutStanding>(&self.seller, "").await?;
+        Ok(stored.is_some_and(|stored| stored.value.requests.contains(&content)))
+    }
+
     fn credit(&self, currency: Currency, amount: Money) -> StaffCredit {
         StaffCredit {
             by: self.by.clone(),
@@ -175,8 +190,7 @@ impl Operation for ChangeBalance {
     async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
         check_not_a_party(tx.context(), &self.by, std::slice::from_ref(&self.seller)).await?;
         let mut standing = PayoutStanding::read(tx).await?;
-        let request = short_hash(&format!("{} {}", self.by, self.key), 8);
-        let content = format!("{request}.{}", short_hash(&format!("{:?}", self.change), 4));
+        let (request, content) = self.request_entry();
         match standing.requests.iter().find(|known| known.starts_with(&request)) {
             Some(known) if *known == content => return Ok(()),
             Some(_) => return Err(Error::invalid("Idempotency-Key", "was used for another change")),
@@ -222,14 +236,24 @@ impl Operation for ChangeBalance {
 #[erased::boxed]
 impl Conditional for ChangeBalance {
     async fn etag(&self, tx: &mut Transaction<'_>) -> Result<Etag> {
-        Ok(decisions_etag(&PayoutStanding::read(tx).await?))
+        let standing = PayoutStanding::read(tx).await?;
+        Ok(decisions_etag(&standing, SellerStatus::read(tx).await?))
     }
 }
 
+/// It covers the ban, because a release also waives that.
+fn decisions_etag(standing: &PayoutStanding, status: SellerStatus) -> Etag {
+    Etag::of(&(&standing.hold, standing.requests.last(), status.is_banned))
+}
+
 /// The tag of a seller's balance. It changes with each decision of the staff, and not with the seller's sales.
-#[must_use]
-pub fn decisions_etag(standing: &PayoutStanding) -> Etag {
-    Etag::of(&(&standing.hold, standing.requests.last()))
+#[erased::boxed]
+pub async fn balance_etag(cx: &Context, seller: &Id) -> Result<Etag> {
+    let standing = cx.records.get::<PayoutStanding>(seller, "").await?;
+    let standing = standing.map(|stored| stored.value).unwrap_or_default();
+    let status = cx.records.get::<SellerStatus>(seller, "").await?;
+    let status = status.map(|stored| stored.value).unwrap_or_default();
+    Ok(decisions_etag(&standing, status))
 }
 
 /// Follows a change of the seller's ban. Lifting it ends its waiver, and releases the payouts.

@@ -15,7 +15,7 @@ use commerce::orders::{
     guests::check_not_a_party,
     model::{Action, ReturnStep},
 };
-use router_audit::AuditedAction;
+use router_audit::{AuditedAction, note_repeat};
 use router_auth::{AuthUser, User};
 use router_core::{
     http::{
@@ -256,13 +256,15 @@ impl OrdersState {
                 Action::MarkPaid { .. } | Action::ResolveDispute { refund: true }
             );
         let before = Box::pin(order_audit::read_for_operator(&self.commerce, target, &caller)).await;
+        let key = key.0.as_ref().map(Id::as_str);
         let mut entry = if is_staff_decision || order_audit::is_impartial_operator(&caller, before.as_ref()) {
-            let what = order_audit::describe(&action, target, before.as_ref());
+            let keyed = before.as_ref().zip(key);
+            let is_repeat = keyed.is_some_and(|(view, key)| actions::is_repeat(view, target, &caller, &action, key));
+            let what = note_repeat(order_audit::describe(&action, target, before.as_ref()), is_repeat);
             self.audit.begin(user, what, reference.as_deref()).await?
         } else {
             AuditedAction::default()
         };
-        let key = key.0.as_ref().map(Id::as_str);
         let act = async {
             if matches!(action, Action::MarkPaid { .. }) {
                 self.check_token_creator(target, user).await?;

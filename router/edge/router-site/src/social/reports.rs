@@ -11,7 +11,11 @@ use axum::{
 };
 use commerce_core::records::{Erasure, Export, Page, RecordKind, RecordStore, Retention, put_at, write};
 use commerce_shows as shows;
-use commerce_types::{etag::Etag, ids::ShowId};
+use commerce_types::{
+    error::Error,
+    etag::{Etag, Precondition},
+    ids::ShowId,
+};
 use marketplace::account::AccountOp;
 use marketplace::record::Change;
 use router_auth::{AuthUser, User, visibility::read_visible};
@@ -82,7 +86,7 @@ impl Report {
 }
 
 /// How a case ended.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum CaseOutcome {
     Actioned,
@@ -448,6 +452,28 @@ async fn end_show(state: &Social, user: &User, case: &Case, outcome: CaseOutcome
     Ok(())
 }
 
+/// Answers a decision on a version of a case that is not open. It succeeds if the caller has just closed that version
+/// in the same way, which only a request with a tag can tell.
+async fn check_repeat(
+    state: &Social,
+    id: &str,
+    decision: &Resolution,
+    precondition: &Precondition,
+) -> Result<(), Problem> {
+    if !precondition.is_set() {
+        return Err(Problem::reason(Reason::NotFound).with_detail("no open case has this id"));
+    }
+    let is_same = |earlier: &Resolution| {
+        earlier.by == decision.by && earlier.outcome == decision.outcome && earlier.note == decision.note
+    };
+    let recent = closed_cases(state, None).await?;
+    let own = recent
+        .iter()
+        .find(|(_, case)| case.id == id && case.resolution.as_ref().is_some_and(is_same));
+    let (_, case) = own.ok_or(Error::PreconditionFailed)?;
+    Ok(precondition.check(&case.current_etag())?)
+}
+
 /// Close a case. It bans nobody, and changes its subject only with `end_show`. For moderators and operators. Recorded
 /// in the audit log.
 #[utoipa::path(post, path = "/api/v1/admin/reports/{case}/resolve", tag = "reports",
@@ -467,12 +493,20 @@ pub(crate) async fn resolve(
     let note = text_block("note", &request.note, NOTE_MAX)?;
     let (open, closed) = (site_partition(OPEN)?, site_partition(CLOSED)?);
     let stored = state.commerce.records.get::<Case>(&open, &id).await?;
-    let stored = stored.ok_or_else(|| Problem::reason(Reason::NotFound).with_detail("no open case has this id"))?;
-    precondition.check(&stored.value.current_etag())?;
-    if request.end_show {
-        end_show(&state, &user, &stored.value, request.outcome, &note).await?;
-    }
     let (outcome, at_ms) = (request.outcome, wall_ms());
+    let resolution = Resolution {
+        outcome,
+        by: (&user.id).into(),
+        note: note.clone(),
+        at_ms,
+    };
+    let Some(stored) = stored.filter(|stored| precondition.check(&stored.value.current_etag()).is_ok()) else {
+        check_repeat(&state, &id, &resolution, &precondition).await?;
+        return Ok(StatusCode::NO_CONTENT);
+    };
+    if request.end_show {
+        end_show(&state, &user, &stored.value, outcome, &note).await?;
+    }
     let what = match outcome {
         CaseOutcome::Actioned => sentence!("Acted on report {}", id),
         CaseOutcome::Dismissed => sentence!("Dismissed report {}", id),
@@ -480,12 +514,7 @@ pub(crate) async fn resolve(
     let why = Some(note.as_str()).filter(|note| !note.is_empty());
     let entry = state.audit.begin(&user, what, why).await?;
     let case = Case {
-        resolution: Some(Resolution {
-            outcome,
-            by: (&user.id).into(),
-            note: note.clone(),
-            at_ms,
-        }),
+        resolution: Some(resolution),
         ..stored.value
     };
     let name = sort_key(at_ms, &id);

@@ -5,7 +5,7 @@ import { locale, money, nameOf, t } from '../../i18n';
 /** The members of a table's row that are in minor units of its `currency`. */
 const AMOUNTS = new Set(['amount', 'fee', 'additional_fee', 'max_shipping', 'min_commission', 'processing_fixed']);
 /** The details whose values are names from the API. Any other text is shown as it is. */
-const CHOICES = new Set(['outcome', 'previous_roles', 'selling', 'liability', 'source', 'when']);
+const CHOICES = new Set(['outcome', 'effect', 'previous_roles', 'selling', 'liability', 'source', 'when']);
 const TIME_UNITS = [
   ['hour', 3_600_000],
   ['minute', 60_000],
