@@ -3,6 +3,7 @@
 use auction::{AuctionId, AuctionView, Id, Phase};
 use commerce_core::{
     bidders::card_links,
+    close_time::closed_ms,
     context::{Context, Operation, Transaction},
     inbox::results,
     jobs::{Job, JobAttempt, JobOutcome, JobVersion, RunJob, can_share_commit},
@@ -10,7 +11,7 @@ use commerce_core::{
     registry::Registry,
     webhooks::{self, WebhookEvent},
 };
-use commerce_orders::{close::closed_ms, handover::hand_over_view, terms};
+use commerce_orders::{handover::hand_over_view, terms};
 use commerce_shows as shows;
 use commerce_types::{
     error::Result,
@@ -95,14 +96,23 @@ async fn notify_losers(cx: &Context, view: &AuctionView) -> Result<()> {
     results::announce(cx, view, kind, closed_ms.unwrap_or_else(|| cx.now_ms())).await
 }
 
+/// Notifies the bidders whose pre-bid a ban has dropped. A show's ban reaches its lot only at the start.
+async fn notify_banned(cx: &Context, view: &AuctionView) -> Result<()> {
+    if view.seq == 0 || view.bidders.is_empty() {
+        return Ok(());
+    }
+    shows::pre_bids::request_review(cx, &view.id).await
+}
+
 /// Does the work of an opening that has no webhook. The terms come last, so that their commit can delete the job.
 async fn open_on_seller_shard(cx: &Context, view: &AuctionView) -> Result<()> {
     let job = JobVersion::read(cx, &view.id, &job_name(AUCTION_QUEUE, AUCTION_OPENED, "")).await?;
-    let (banned, observed) = tokio::join!(
+    let (banned, observed, notified) = tokio::join!(
         card_links::ban_from_auction(cx, &view.definition.seller, &view.id),
-        shows::observe_lot(cx, view)
+        shows::observe_lot(cx, view),
+        notify_banned(cx, view)
     );
-    let result = banned.and(observed);
+    let result = banned.and(observed).and(notified);
     terms::freeze(cx, view, job.filter(|_| result.is_ok())).await?;
     result
 }
@@ -128,13 +138,14 @@ impl RunJob for AuctionOpened {
                 return open_on_seller_shard(cx, &view).await.map(|()| JobOutcome::Done);
             }
             // Not `try_join`: one part's unavailable shard must not cancel the others.
-            let (banned, observed, frozen, announced) = tokio::join!(
+            let (banned, observed, frozen, announced, notified) = tokio::join!(
                 card_links::ban_from_auction(cx, &view.definition.seller, &view.id),
                 shows::observe_lot(cx, &view),
                 terms::of_lot(cx, &view),
-                announce_start(cx, &view)
+                announce_start(cx, &view),
+                notify_banned(cx, &view)
             );
-            banned.and(observed).and(frozen).and(announced)?;
+            banned.and(observed).and(frozen).and(announced).and(notified)?;
         }
         Ok(JobOutcome::Done)
     }

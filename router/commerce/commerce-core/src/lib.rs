@@ -11,6 +11,7 @@
 //!   upload_quota                 the bytes that each seller has uploaded
 //!   inbox                        delivers notices to inboxes, devices and e-mail, by each user's preferences
 //!   order_keys                   the index of order numbers and tracking numbers
+//!   close_time                   when an auction closed
 //!   chargeable                   the amounts that the card processor can charge
 //!   guest_name, guest_owner      a guest's name, and the account that has claimed the guest
 //!   follows, seller_status       records that several features read
@@ -27,6 +28,7 @@ pub mod activity;
 pub mod balance_policy;
 pub mod bidders;
 pub mod chargeable;
+pub mod close_time;
 pub mod context;
 pub mod follows;
 pub mod guest_name;

@@ -12,6 +12,7 @@ use super::{
 };
 use auction::{Action, Actor, AuctionId, AuctionView, Command, Id, Outcome, Phase, Rights};
 use commerce_core::{
+    bidders::reviews,
     context::{Context, Operation, Transaction},
     inbox::{self, Activity},
     jobs::{Job, JobAttempt, JobOutcome, RunJob},
@@ -264,6 +265,28 @@ pub async fn after_change(cx: &Context, index: &PreBidIndex, lot: &AuctionId) {
     };
     if let Err(error) = scheduled {
         tracing::debug!(%lot, %error, "failed to schedule a review of pre-bids");
+    }
+}
+
+/// Schedules a review of an auction's pre-bids, which notifies the bidders whose pre-bid is gone.
+#[erased::boxed]
+pub async fn request_review(cx: &Context, auction: &AuctionId) -> Result<()> {
+    match show_of(cx, auction).await? {
+        Some(show) => cx.call(&UpdatePreBidders::review(&show.id, auction, 0)).await,
+        None => scheduled_pre_bids::schedule_review(cx, auction, 0).await.map(drop),
+    }
+}
+
+/// Schedules a review of a bidder's pre-bids, which a ban may have dropped. After a failure, each lot's opening does.
+#[erased::boxed]
+pub async fn after_ban(cx: &Context, bidder: &Id) {
+    let scheduled = match indexed_auctions(cx, bidder).await {
+        Ok(auctions) if auctions.is_empty() => Ok(()),
+        Ok(_) => reviews::request(cx, bidder).await,
+        Err(error) => Err(error),
+    };
+    if let Err(error) = scheduled {
+        tracing::debug!(%bidder, %error, "failed to schedule a review of pre-bids");
     }
 }
 

@@ -56,8 +56,8 @@ pub(super) async fn withdraw_pre_bid(cx: &Context, bidder: &Id, auction: &Auctio
     Ok(())
 }
 
-/// In the partition of a bidder whose standing has become worse: drops the pre-bids that would now be rejected. Unpaid
-/// wins count only once the time to pay them is over.
+/// In the partition of a bidder whose standing has become worse: drops the pre-bids that would now be rejected, and
+/// reports those that a ban has dropped. Unpaid wins count only once the time to pay them is over.
 #[derive(Serialize, Deserialize)]
 pub(super) struct ReviewBidder<const IS_PAYMENT_DUE: bool> {}
 
@@ -80,6 +80,11 @@ impl<const IS_PAYMENT_DUE: bool> RunJob for ReviewBidder<IS_PAYMENT_DUE> {
         let linked = linked_accounts(cx, attempt.partition).await?;
         for account in linked.iter().filter(|account| *account != attempt.partition) {
             review_person(cx, account, false).await?;
+        }
+        for view in pre_bid_auctions(cx, attempt.partition).await? {
+            if view.bidders.iter().any(|(bidder, _)| bidder == attempt.partition) {
+                pre_bids::request_review(cx, &view.id).await?;
+            }
         }
         Ok(JobOutcome::Done)
     }

@@ -138,6 +138,27 @@ async fn an_account_that_returns_has_only_its_new_purchases() {
 }
 
 #[tokio::test]
+async fn an_account_that_returns_is_told_only_of_its_new_purchases() {
+    let shop = Shop::new().await;
+    let buyer = shop.edge.member("mina");
+    shop.sell("tea", &buyer).await;
+    shop.pay("tea", &buyer).await;
+    erase_after_close(&shop, &buyer).await;
+
+    let returned = shop.edge.member("mina");
+    shop.sell("pot", &returned).await;
+    shop.pay("pot", &returned).await;
+    for lot in ["tea", "pot"] {
+        shop.act(lot, &shop.seller, "ship", "shipped").await;
+    }
+    shop.skip(0).await;
+    let inbox = shop.get("me/activity", &returned).await;
+    let items = inbox["items"].as_array().unwrap().iter();
+    let shipped = items.filter(|item| item["kind"] == "shipped");
+    assert_eq!(Vec::from_iter(shipped.map(|item| &item["auction"])), ["pot"]);
+}
+
+#[tokio::test]
 async fn an_account_that_returns_can_open_a_new_offer_for_an_earlier_bid() {
     let shop = Shop::new().await;
     let [winner, runner_up] = ["ann", "bob"].map(|name| shop.edge.member(name));

@@ -137,14 +137,13 @@ pub async fn set_status(
         StatusRequest::Barred {} => Some(ApprovalStatus::Banned { staff: false }),
         StatusRequest::None {} => None,
     };
-    submit_action(
-        &state,
-        &user,
-        auction.clone(),
-        key,
-        Action::SetApproval { bidder: who, status },
-    )
-    .await?;
+    let bidder = who.clone();
+    let action = Action::SetApproval { bidder, status };
+    let verdict = submit_action(&state, &user, auction.clone(), key, action).await?;
+    // Only an auction that has not opened drops pre-bids.
+    if verdict.seq == 0 {
+        commerce_shows::pre_bids::after_ban(&state.commerce, &who).await;
+    }
     visible_bidders(&state, &auction, &user).await
 }
 

@@ -152,6 +152,33 @@ async fn a_scheduled_auction_tells_of_a_discarded_pre_bid_and_of_its_cancellatio
 }
 
 #[tokio::test]
+async fn a_pre_bid_that_a_ban_drops_is_told() {
+    let shop = Shop::new().await;
+    let [ann, bob, cyd, dan] = ["ann", "bob", "cyd", "dan"].map(|name| shop.edge.member(name));
+    let show = create_show(&shop, &[item("jar")]).await;
+    for who in [&ann, &bob, &cyd, &dan] {
+        pre_bid(&shop, who, "jar", 2_000).await;
+    }
+    shop.skip(0).await;
+    let (seller, barred) = (&shop.seller, json!({"status": "barred"}));
+
+    let lists = format!("sellers/{}/moderation", seller.id);
+    let entry = json!({"list": "barred", "value": ann.id, "listed": true});
+    shop.ok(Method::POST, &lists, seller, entry).await;
+    assert_eq!(kinds(&shop, &ann).await, "pre_bid_discarded");
+
+    let in_lot = format!("auctions/jar/bidders/{}", bob.id);
+    shop.ok(Method::PUT, &in_lot, seller, barred.clone()).await;
+    assert_eq!(kinds(&shop, &bob).await, "pre_bid_discarded");
+
+    let in_show = format!("{show}/bidders/{}", cyd.id);
+    shop.ok(Method::PUT, &in_show, seller, barred).await;
+    start_first(&shop, &show).await;
+    assert_eq!(kinds(&shop, &cyd).await, "pre_bid_discarded");
+    assert_eq!(kinds(&shop, &dan).await, "");
+}
+
+#[tokio::test]
 async fn nothing_that_the_previous_release_cannot_read_is_stored_before_the_upgrade() {
     let shop = Shop::new().await;
     shop.edge.fake.set_cluster_version(8);

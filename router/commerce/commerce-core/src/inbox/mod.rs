@@ -19,6 +19,7 @@ mod tests;
 pub use crate::activity::{Activity, ActivityKind, Area, Channel, NoticeTopic, OrderLink};
 
 use crate::{
+    close_time::closed_ms,
     context::{Context, Operation, Transaction},
     guest_owner::{GuestOwner, OWNER_RECORD},
     jobs::{self, Job, JobAttempt, JobOutcome, RunJob},
@@ -27,7 +28,7 @@ use crate::{
     registry::Registry,
     seller_status::SellerStatus,
 };
-use auction::{AuctionId, Id, Phase};
+use auction::{AuctionId, AuctionView, Id, Outcome, Phase};
 use commerce_types::{
     error::Result,
     ids::{is_guest, is_registered},
@@ -171,6 +172,9 @@ pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
     if is_guest(tx.partition())
         && let Some(owner) = tx.get::<GuestOwner>(OWNER_RECORD).await?
     {
+        if is_erased(tx, activity).await? {
+            return Ok(());
+        }
         return emit(tx, &owner.account, activity.clone());
     }
     let replaced = tx.get::<InboxEntry>(&activity.id).await?;
@@ -180,7 +184,7 @@ pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
         let is_same_show = activity.show.is_some() && old.activity.show == activity.show;
         is_final || is_same_show || old.activity.at_ms > activity.at_ms || old.activity == *activity
     };
-    if replaced.as_ref().is_some_and(is_known) || is_erased(tx, activity.at_ms).await? {
+    if replaced.as_ref().is_some_and(is_known) || is_erased(tx, activity).await? {
         return Ok(());
     }
     let mut inbox = Inbox::read(tx).await?;
@@ -209,14 +213,33 @@ pub async fn add(tx: &mut Transaction<'_>, activity: &Activity) -> Result<()> {
     tx.put("", &inbox).await
 }
 
-/// Whether an erasure covers an activity of this time. An erased user's orders go on, and must not refill the inbox.
-async fn is_erased(tx: &mut Transaction<'_>, at_ms: u64) -> Result<bool> {
-    let (cluster, user) = (&tx.context().ports.cluster, tx.partition());
+/// Whether an erasure covers an activity. An erased user's orders go on, and must not refill the inbox.
+async fn is_erased(tx: &mut Transaction<'_>, activity: &Activity) -> Result<bool> {
+    let (cx, user) = (tx.context(), tx.partition());
     Ok(match SellerStatus::read(tx).await?.erased_ms {
         None => false,
-        Some(erased_ms) if at_ms <= erased_ms || !is_registered(user) => true,
-        Some(_) => cluster.account(user, AccountOp::Read).await?.is_err(),
+        Some(erased_ms) if activity.at_ms <= erased_ms || !is_registered(user) => true,
+        Some(erased_ms) => {
+            let has_returned = cx.ports.cluster.account(user, AccountOp::Read).await?.is_ok();
+            !has_returned || is_about_earlier_win(cx, user, activity, erased_ms).await?
+        }
     })
+}
+
+/// Whether an activity is about a lot that `user` won by `erased_ms`. The account that returns cannot open its order.
+#[erased::boxed]
+async fn is_about_earlier_win(cx: &Context, user: &Id, activity: &Activity, erased_ms: u64) -> Result<bool> {
+    let is_purchase = activity.area == Area::Purchases;
+    let Some(link) = activity.order.as_ref().filter(|link| is_purchase && link.offer == 1) else {
+        return Ok(false);
+    };
+    let view = cx.ports.cluster.auction(&link.auction, Consistency::Leader).await?;
+    let is_won = |view: &AuctionView| view.phase == Phase::Closed(Outcome::Sold) && view.leader.as_ref() == Some(user);
+    let Some(view) = view.filter(is_won) else {
+        return Ok(false);
+    };
+    let won_ms = closed_ms(cx, &view).await?;
+    Ok((1..=erased_ms).contains(&won_ms))
 }
 
 /// Drops read entries first, and urgent ones last, so that a busy show cannot push out a dispute.

@@ -82,5 +82,10 @@ pub(crate) async fn change(
     };
     let lists = Arc::new(seller_moderation::change(&state.sellers.commerce, &operation).await?);
     state.sellers.lists.set(&operation.seller, lists.clone());
+    if let ListEntry::Barred(bidder) = &operation.entry
+        && operation.is_listed
+    {
+        commerce_shows::pre_bids::after_ban(&state.sellers.commerce, bidder).await;
+    }
     Ok(body(&lists))
 }
