@@ -34,8 +34,12 @@ function claimName(id: string, name: string): boolean {
 export const spelledName = (id: string, name: string): string =>
   id.startsWith(`guest-${name}-`) ? name.charAt(0).toUpperCase() + name.slice(1) : name;
 
-/** Remembers how someone writes their name. An empty name was erased, and replaces the known one. */
+/**
+ * Remembers how someone writes their name. An empty name was erased, and is final: a user who returns has the same id, so
+ * their new name would label their old bids.
+ */
 export function learnName(id: string, name: string): void {
+  if (known.get(id) === '') return;
   remember(known, id, spelledName(id, name));
   if (name) claimName(id, name);
 }

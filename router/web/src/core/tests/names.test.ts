@@ -21,6 +21,11 @@ describe('guest names', () => {
     learnName(id, '');
     expect([displayName(id), needsName(id)]).toEqual([undefined, false]);
   });
+  it('stay erased when the user returns under another name', () => {
+    const id = `m-${'1'.repeat(32)}`;
+    for (const name of ['Ann', '', 'Reborn']) learnName(id, name);
+    expect(displayName(id)).toBeUndefined();
+  });
   it('have a tail only while they are unknown or shared', () => {
     const [first, second] = ['guest-anon-000000a8', 'guest-anon-000000b9'];
     expect(tailIfAmbiguous(first)).toBe('a8');
