@@ -34,7 +34,7 @@ export async function loadParcels(scope: ParcelScope, wanted: number, signal?: A
 
 /**
  * Ships the paid lots of `parcel`, or corrects the tracking of a shipped one. A lot that was paid since `parcel` was
- * read stays behind. Fails with `stale` if the address or a packed lot has changed since.
+ * read stays behind. Fails with `stale` if the address, the tracking or a packed lot has changed since.
  */
 export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Promise<void> {
   const packed = lotsIn(parcel, 'paid');
@@ -44,6 +44,8 @@ export async function shipParcel(parcel: ParcelDetails, shipment: Shipment): Pro
   if (!now || now.state !== first?.state || JSON.stringify(now.address) !== JSON.stringify(parcel.address)) {
     throw new Refused(STALE);
   }
+  const shown = { carrier: parcel.carrier ?? '', trackingNumber: parcel.tracking_number ?? '' };
+  if (now.state === 'shipped' && !hasShipment(now, shown)) throw new Refused(STALE);
   await actOnOrder(
     now,
     hat,

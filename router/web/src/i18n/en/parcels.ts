@@ -21,7 +21,7 @@ export const parcels = {
   'parcels.named': 'Parcel {reference}',
   'parcels.ship': 'Ship',
   'parcels.shippingList': 'Download shipping list',
-  'parcels.stale': 'This parcel’s address or status has changed. Reload the page and check it before you ship.',
+  'parcels.stale': 'This parcel’s address, status or tracking has changed. Reload the page and check it first.',
 
   'slip.title': 'Packing slip',
   'slip.open': 'Pick list and slips',

@@ -23,7 +23,7 @@ export const parcels: Record<keyof typeof en, string> = {
   'parcels.named': '택배 {reference}',
   'parcels.ship': '발송',
   'parcels.shippingList': '발송 목록 다운로드',
-  'parcels.stale': '이 택배의 주소나 상태가 바뀌었어요. 새로고침해서 확인한 뒤 발송해 주세요.',
+  'parcels.stale': '이 택배의 주소, 상태 또는 운송장 번호가 바뀌었어요. 새로고침해서 확인한 뒤 발송해 주세요.',
 
   'slip.title': '포장 명세서',
   'slip.open': '피킹 리스트·포장 명세서',

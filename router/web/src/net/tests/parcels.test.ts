@@ -64,6 +64,17 @@ it.each([
   expect(actOnOrder).not.toHaveBeenCalled();
 });
 
+it('corrects only the tracking number that it showed', async () => {
+  const shipped = { ...parcel, lots: [lot('jar', 'shipped')], carrier: 'UPS', tracking_number: '11' };
+  const correct = (): Promise<void> => shipParcel(shipped, { carrier: 'DHL', trackingNumber: '11' });
+  getOrderPage.mockResolvedValue({ ...order, state: 'shipped', carrier: 'UPS', tracking_number: '22' });
+  await expect(correct()).rejects.toMatchObject(STALE);
+  expect(actOnOrder).not.toHaveBeenCalled();
+  getOrderPage.mockResolvedValue({ ...order, state: 'shipped', carrier: 'UPS', tracking_number: '11' });
+  await correct();
+  expect(actOnOrder).toHaveBeenCalledOnce();
+});
+
 it.each([
   ['lots', 'stale'],
   ['carrier', 'invalid'],
