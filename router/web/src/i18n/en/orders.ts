@@ -306,6 +306,7 @@ export const orders = {
   'me.seeBids': 'See my bids',
   'me.eraseRefused':
     'You can’t delete your account while you have a scheduled or running auction or an unfinished sale. Cancel your auctions or let them close, complete or refund your sales, and try again.',
+  'order.outcomeUnknown': 'We couldn’t confirm whether this went through. Check before you start over.',
   'moneyRefusal.refund_limit':
     'This sale is already settled, and the refund is more than the site can advance for the seller. Agree on a smaller amount, or ask our staff to make the refund.',
   'moneyRefusal.no_debt': 'This has already been paid.',

@@ -278,6 +278,7 @@ export const staff = {
     'They’re signed out, their video stops, and their shows and open auctions are canceled with all bids. Unbanning doesn’t bring those back. Reason: {reason}',
   'staff.banEnds': 'These will end:',
   'staff.banEndsNothing': 'They have no show or open auction.',
+  'staff.banEndsMore': 'We couldn’t list all their auctions. The ban cancels those too.',
   'staff.removeRoleAsk': 'Remove this role?',
   'staff.losesOwnAccess': 'You’ll lose access to these tools, and only another operator can give it back.',
   'staff.losesSeller': 'If they’re broadcasting, their video stops.',

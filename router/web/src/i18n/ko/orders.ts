@@ -306,6 +306,7 @@ export const orders: Record<keyof typeof english, string> = {
   'me.seeBids': '내 입찰 보기',
   'me.eraseRefused':
     '예약되었거나 진행 중인 경매, 끝나지 않은 판매가 있으면 탈퇴할 수 없어요. 경매를 취소하거나 마감하고, 판매를 완료하거나 환불한 뒤 다시 시도해 주세요.',
+  'order.outcomeUnknown': '처리됐는지 확인하지 못했어요. 새로 입력하기 전에 내역을 확인해 주세요.',
   'moneyRefusal.refund_limit':
     '이미 정산이 끝난 거래이고, 사이트가 판매자 대신 먼저 지급할 수 있는 한도를 넘어요. 금액을 줄이거나 운영자에게 환불을 요청해 주세요.',
   'moneyRefusal.no_debt': '이미 납부됐어요.',

@@ -277,6 +277,7 @@ export const staff: Record<keyof typeof english, string> = {
     '로그아웃되고 방송이 중단되며, 라이브와 진행 중인 경매가 모든 입찰과 함께 취소돼요. 정지를 해제해도 복구되지 않아요. 사유: {reason}',
   'staff.banEnds': '다음 항목이 종료돼요.',
   'staff.banEndsNothing': '진행 중이거나 예정된 라이브와 경매가 없어요.',
+  'staff.banEndsMore': '경매를 모두 불러오지 못했어요. 목록에 없는 경매도 함께 취소돼요.',
   'staff.removeRoleAsk': '이 권한을 해제할까요?',
   'staff.losesOwnAccess': '운영 도구를 쓸 수 없게 되며, 다른 운영자만 권한을 되돌릴 수 있어요.',
   'staff.losesSeller': '방송 중이면 영상이 중단돼요.',

@@ -11,18 +11,21 @@ import {
   type PendingCredit,
   type SellerBalance,
 } from '../../core/books';
-import { freshId } from '../../core/names';
+import { freshId, isMember } from '../../core/names';
 import { money, t } from '../../i18n';
+import { ignoreNotFound } from '../../net/api';
 import { changeBalance, getBalance } from '../../net/books';
 import { isOperator, users } from '../../net/session';
+import { lookUp } from '../../net/staff';
 import { useSingleAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
 import { explainOutdated, type Facts } from '../../state/outdated';
+import { usePaged } from '../../state/paged';
 import { AmountInput } from '../amount';
 import { Confirm, Dialog } from '../kit/dialog';
 import { ignoreEnter, submitted } from '../kit/forms';
 import { plainOptions } from '../kit/options';
-import { ErrorLine } from '../kit/states';
+import { ErrorLine, PageEnd, WarningBanner } from '../kit/states';
 import { toast } from '../kit/toast';
 import { MoneyError } from '../payments/refusal';
 
@@ -70,7 +73,8 @@ export function DecisionButtons({ decisions, ...props }: CreditProps & { decisio
 
 const FIGURES = ['pending', 'held', 'available', 'owed', 'commission_owed'] as const;
 
-const factsOf = ({ hold, currencies, pending_credits: credits }: SellerBalance): Facts => ({
+const factsOf = ({ block, hold, currencies, pending_credits: credits }: SellerBalance): Facts => ({
+  [t('staff.column.status')]: block === 'banned' ? t('balance.block.banned') : '',
   [t('balance.action.hold')]: hold?.reason,
   [t('credit.title')]: credits
     ?.map(({ amount, currency, reason }) => `${money(amount, currency)} (${reason})`)
@@ -110,27 +114,36 @@ function DecisionDialog(props: CreditProps & { decision: Decision; onClose: () =
       onClose();
     });
   const title = t(`balance.action.${decision}`);
-  if (reviewed?.amount && reviewed.currency) {
-    const amount = money(Math.abs(reviewed.amount), reviewed.currency);
-    return (
-      <Confirm
-        title={`${title}: ${amount}`}
-        text={t(`balance.warn.${decision}`)}
-        yes={title}
-        onYes={() => send(reviewed)}
-        onNo={onClose}
-      >
-        <MoneyError problem={problem} currency={reviewed.currency} />
-      </Confirm>
-    );
-  }
   return (
-    <Dialog title={titleOf(decision, credit)} testId="decision" onClose={onClose}>
-      <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send}>
-        <ErrorLine problem={problem} />
-      </DecisionForm>
-    </Dialog>
+    <>
+      <Dialog title={titleOf(decision, credit)} testId="decision" onClose={onClose}>
+        <DecisionForm decision={decision} balance={balance} onSubmit={hasAmount(decision) ? review : send}>
+          {decision === 'release' && <BanNotice key={balance.etag} seller={balance.seller} />}
+          {!hasAmount(decision) && <ErrorLine problem={problem} />}
+        </DecisionForm>
+      </Dialog>
+      {reviewed?.amount && reviewed.currency && (
+        <Confirm
+          title={`${title}: ${money(Math.abs(reviewed.amount), reviewed.currency)}`}
+          text={t(`balance.warn.${decision}`)}
+          yes={title}
+          no={t('order.back')}
+          onYes={() => send(reviewed)}
+          onNo={() => review(undefined)}
+        >
+          <MoneyError problem={problem} currency={reviewed.currency} />
+        </Confirm>
+      )}
+    </>
   );
+}
+
+/** A release also waives a ban, which a balance on hold does not report. */
+function BanNotice({ seller }: { seller: string }): VNode | null {
+  const list = usePaged(async () => ({ items: isMember(seller) ? [await lookUp(seller).catch(ignoreNotFound)] : [] }));
+  const why = list.items?.[0]?.blocked;
+  if (list.problem) return <PageEnd list={list} />;
+  return why == null ? null : <WarningBanner text={t('staff.banned', { why })} />;
 }
 
 interface DecisionFormProps {

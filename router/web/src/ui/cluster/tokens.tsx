@@ -96,6 +96,7 @@ function CreateDialog({ onClose }: { onClose: () => void }): VNode {
             ))}
           </fieldset>
           {error && <ErrorNote error={error} />}
+          {error && [0, 504].includes(error.status) && <p class="muted">{t('cluster.refusal.unknown')}</p>}
           <button type="submit" class="button" data-testid="create-token" disabled={isBusy || scopes.length === 0}>
             {t('cluster.token.create')}
           </button>

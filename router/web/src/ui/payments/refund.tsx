@@ -34,8 +34,9 @@ export function PartialRefund({
   const [error, setError] = useState<'invalid' | 'too_large' | undefined>(undefined);
   // Confirming again after a timeout repeats the key, so it cannot refund twice.
   const [refund, setRefund] = useState<{ amount: number; key: string } | undefined>(undefined);
+  const [isConfirming, setConfirming] = useState(false);
   const { problem, run } = useSingleAction();
-  if (refund) {
+  if (refund && isConfirming) {
     const amount = money(refund.amount, order.currency);
     const isOffer = action === 'offer_refund';
     const texts = isOffer ? 'refundOffer' : 'refund';
@@ -59,7 +60,7 @@ export function PartialRefund({
         yes={t(`${texts}.confirm`, { amount })}
         no={t('order.back')}
         onYes={send}
-        onNo={onClose}
+        onNo={() => setConfirming(false)}
       >
         <MoneyError problem={problem} currency={order.currency} />
       </Confirm>
@@ -68,8 +69,9 @@ export function PartialRefund({
   const review = (event: Event) => {
     event.preventDefault();
     const checked = partialRefund(text, order);
-    if (typeof checked === 'number') setRefund({ amount: checked, key: freshId() });
-    else setError(checked);
+    if (typeof checked !== 'number') return setError(checked);
+    if (checked !== refund?.amount) setRefund({ amount: checked, key: freshId() });
+    setConfirming(true);
   };
   const values = { amount: money(refundable(order), order.currency), title: order.title };
   return (

@@ -1,5 +1,6 @@
 /** Bans a user, after a question that says what the ban ends. */
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import { listAuctions } from '../../net/listings';
 import { listSellerShows } from '../../net/social';
@@ -11,11 +12,13 @@ import { PageEnd } from '../kit/states';
 
 /** The seller's open auctions and shows, by title. */
 function OpenSales({ seller }: { seller: string }): VNode {
+  const [isPartial, setPartial] = useState(false);
   const list = usePaged(async (_, signal) => {
     const [auctions, shows] = await Promise.all([
       listAuctions({ seller, states: 'live,scheduled', signal }),
       listSellerShows(seller, signal),
     ]);
+    setPartial(auctions.missing);
     return { items: [...shows.filter(({ phase }) => phase !== 'ended'), ...auctions.items] };
   });
   return (
@@ -28,7 +31,7 @@ function OpenSales({ seller }: { seller: string }): VNode {
           </li>
         ))}
       </ul>
-      <PageEnd list={list} empty={<p>{t('staff.banEndsNothing')}</p>} />
+      {isPartial ? <p>{t('staff.banEndsMore')}</p> : <PageEnd list={list} empty={<p>{t('staff.banEndsNothing')}</p>} />}
     </div>
   );
 }

@@ -62,7 +62,7 @@ export function UserExposures({ id }: { id: string }): VNode | null {
     <div class="stack" data-testid="user-exposures">
       <div class="panel-head">
         <h3>{t('exposure.title')}</h3>
-        {exposures && <LimitButton user={id} onChange={reload} />}
+        {exposures && <LimitButton user={id} listed={exposures} onChange={reload} />}
       </div>
       {hasFailed && <p class="hint">{t('exposure.unavailable')}</p>}
       {exposures?.length === 0 && <p class="hint">{t('exposure.none')}</p>}

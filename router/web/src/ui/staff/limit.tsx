@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { parseMoney } from '../../core/money';
 import { money, t } from '../../i18n';
 import { type Exposure, getUserExposures, setExposureLimit } from '../../net/exposures';
+import type { Etag } from '../../net/precondition';
 import { isOperator, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { useCurrencies } from '../../state/catalog';
@@ -20,6 +21,8 @@ interface LimitProps {
   user: string;
   /** Without it the operator chooses the role and the currency, as for a seller who has not sold yet. */
   current?: Exposure;
+  /** The user's exposures that the page shows, if there is no `current`. */
+  listed?: Exposure[];
   onChange: (exposure: Exposure) => void;
 }
 
@@ -56,20 +59,28 @@ export function LimitButton(props: LimitProps): VNode | null {
   );
 }
 
-const factsOf = ({ limit, currency, is_staff_limit: isStaffLimit }: Exposure): Facts => ({
-  [t('exposure.current')]: `${money(limit, currency)}${isStaffLimit ? ` (${t('exposure.staffLimit')})` : ''}`,
+const factsOf = (exposure: Exposure | undefined): Facts => ({
+  [t('exposure.current')]:
+    exposure &&
+    `${money(exposure.limit, exposure.currency)}${exposure.is_staff_limit ? ` (${t('exposure.staffLimit')})` : ''}`,
 });
 
-function LimitForm({ user, current, onChange }: LimitProps): VNode {
+/** The tag for a limit that the page has not shown. One that staff have set must be refused, so that it is seen first. */
+const unseenTag = (exposure: Exposure | undefined): Etag => (exposure?.is_staff_limit ? 'none' : exposure?.etag);
+
+function LimitForm({ user, current, listed = [], onChange }: LimitProps): VNode {
   const offered = useCurrencies();
   // Polling goes on behind the dialog.
-  const [shown, setShown] = useState(current);
+  const [shown, setShown] = useState(current ? [current] : listed);
   const [chosen, choose] = useState(current?.currency);
   const currency = chosen ?? offered[0] ?? 'USD';
   const [text, setText] = useState('');
   const [isAutomatic, setAutomatic] = useState(false);
   const [wasSubmitted, setSubmitted] = useState(false);
   const { isBusy, problem, run } = useSingleAction();
+  const isStaffLimit = shown.some(
+    (one) => one.role === current?.role && one.currency === currency && one.is_staff_limit,
+  );
   const parsed = parseMoney(text, currency);
   const limit = parsed.ok && !isAutomatic ? parsed.minor : undefined;
   const isInvalid = wasSubmitted && !parsed.ok;
@@ -78,18 +89,18 @@ function LimitForm({ user, current, onChange }: LimitProps): VNode {
     setSubmitted(true);
     if (limit === undefined && !isAutomatic) return;
     const role = field('role') === 'buyer' ? 'buyer' : 'seller';
-    const refresh = async (): Promise<Exposure | undefined> => {
-      const found = (await getUserExposures(user)).find((one) => one.role === role && one.currency === currency);
-      setShown(found);
-      return found;
+    const chosenIn = (all: Exposure[]) => all.find((one) => one.role === role && one.currency === currency);
+    const refresh = async (): Promise<Exposure[]> => {
+      const all = await getUserExposures(user);
+      setShown(all);
+      return all;
     };
     run(async () => {
-      const request = setExposureLimit(
-        user,
-        { role, currency, reason: field('reason'), ...(limit !== undefined && { limit }) },
-        shown?.etag,
-      );
-      onChange(await (shown ? request.catch(explainOutdated(shown, refresh, factsOf)) : request));
+      const seen = chosenIn(shown);
+      const etag = seen ? seen.etag : unseenTag(chosenIn(await getUserExposures(user)));
+      const body = { role, currency, reason: field('reason'), ...(limit !== undefined && { limit }) } as const;
+      const explain = explainOutdated(shown, refresh, (all) => factsOf(chosenIn(all)));
+      onChange(await setExposureLimit(user, body, etag).catch(explain));
     });
   };
   return (
@@ -101,7 +112,7 @@ function LimitForm({ user, current, onChange }: LimitProps): VNode {
         currency={currency}
         onCurrency={choose}
       />
-      {shown?.is_staff_limit && (
+      {isStaffLimit && (
         <label class="check">
           <input type="checkbox" name="automatic" checked={isAutomatic} onChange={() => setAutomatic(!isAutomatic)} />
           {t('exposure.automatic')}
