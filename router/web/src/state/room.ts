@@ -9,8 +9,10 @@ import { Countdown } from '../core/countdown';
 import * as feed from '../core/feed';
 import { freshId } from '../core/names';
 import type { SaleTerms } from '../core/order';
+import type { Lot } from '../core/show';
 import { NO_OWN_BIDS, standingOf } from '../core/standing';
 import type { Auction, AuctionEvent, ChatLine, Good, Problem, ServerMessage } from '../core/types';
+import { money, t } from '../i18n';
 import { getAuction, getSnapshot, listEvents } from '../net/api';
 import type { DelayMeter } from '../net/delay';
 import { isClaimedBy } from '../net/orders';
@@ -133,6 +135,14 @@ export class Room extends Channel {
       stop();
       finish(true);
     });
+  }
+
+  /** Tells a user who led when the connection was lost that they did not win. `result` is the show's record of the lot. */
+  reportMissedLoss(result: Lot | undefined): void {
+    const auction = this.auction.peek();
+    if (!auction || this.isOver.peek() || this.standing.peek().is !== 'leading') return;
+    if (result?.outcome && result.winner !== auction.leader)
+      toast(`${auction.title}: ${t('room.notWon', { amount: money(auction.price, auction.currency) })}`);
   }
 
   #leave(): void {

@@ -86,7 +86,7 @@ export class ShowRoom extends Channel {
     this.next.value = next;
     this.#streamed = show;
     this.changed(show);
-    if (show.current != null && show.current !== this.lot.peek()?.id) this.#follow(show.current);
+    if (show.current != null && show.current !== this.lot.peek()?.id) this.#follow(show.current, show);
     this.#resumeBids(show);
   }
 
@@ -106,8 +106,10 @@ export class ShowRoom extends Channel {
     this.#reported.value = show;
   }
 
-  #follow(id: string): void {
-    this.lot.peek()?.end();
+  #follow(id: string, show: Show): void {
+    const previous = this.lot.peek();
+    previous?.reportMissedLoss(show.lots.find((lot) => lot.auction === previous.id));
+    previous?.end();
     this.lot.value = this.#lotRoom(id);
     // The edge keeps one join for each auction. The page also joins the user's own auctions for their notices, and such a
     // frame can cross the show's. It then replaces the show's join of the lot, and no `terms` or `standing` frame follows.

@@ -34,7 +34,7 @@ export const room: Record<keyof typeof english, string> = {
   'room.leader.other': '{name}님이 최고 입찰 중',
   'room.leader.unknown': '연결 끊김 · 최고 입찰자 확인 불가',
   'room.leader.none': '아직 입찰이 없어요',
-  'room.outbid': '{name}님이 상위 입찰했어요',
+  'room.outbid': '{name}님이 앞서고 있어요',
   'room.reserve.met': '최저 낙찰가 도달',
   'room.reserve.not': '최저 낙찰가 미달',
   'room.bidNow': '{amount} 입찰',
@@ -236,7 +236,7 @@ export const room: Record<keyof typeof english, string> = {
   'log.streamDown': '방송 중단',
   'log.raise': '{name}님이 자동 입찰 한도를 올렸어요',
   'log.raiseYou': '자동 입찰 한도를 올렸어요',
-  'log.answeredYou': '{leader}님이 자동 입찰로 {amount}에 상위 입찰했어요',
+  'log.answeredYou': '{leader}님이 자동 입찰로 {amount}에 앞섰어요',
   'log.answeredByYou': '{name}님이 입찰해 {amount}{으로/로} 자동 입찰했어요',
   'log.answered': '{name}님의 입찰에 {leader}님이 {amount}{으로/로} 자동 입찰했어요',
 

@@ -61,8 +61,11 @@ function snapshot(id: string, leader: string): void {
   receive({ t: 'snap', a: id, epoch: 1, offset: 2, auction });
 }
 
-function showFrame(version: number, current: string): void {
-  const lots = ['jar', 'vase'].map((id) => ({ ...lot(id), status: id === current ? 'live' : 'closed' }));
+function showFrame(version: number, current: string, result: Frame = {}): void {
+  const lots = ['jar', 'vase'].map((id) => ({
+    ...lot(id),
+    ...(id === current ? { status: 'live' } : { status: 'closed', ...result }),
+  }));
   receive({ t: 'show', a: 'tea', show: { id: 'tea', version, phase: 'live', current, lots } as Show });
 }
 
@@ -236,4 +239,17 @@ it('gets the verdict of a bid on a lot that closed during a reload', () => {
   expect(sentOf('bid')).toEqual([{ t: 'bid', a: 'jar', id: 'b1', amount: 2_000 }]);
   receive({ t: 'verdict', a: 'jar', id: 'b1', verdict: { ok: true, seq: 3, leader: 'ann', price: 2_000 } });
   expect(toastText.value).toBe('jar: Bid placed: ₩2,000');
+});
+
+it.each([
+  ['ann', { outcome: 'sold', winner: 'bob' }, 'jar: Your ₩1,000 bid was placed, but didn’t win.'],
+  ['ann', { outcome: 'cancelled' }, 'jar: Your ₩1,000 bid was placed, but didn’t win.'],
+  ['ann', { outcome: 'sold', winner: 'ann' }, ''],
+  ['bob', { outcome: 'sold', winner: 'bob' }, ''],
+])('tells a leader of a loss that an outage hid: %s led, and then %j', (leader, result, text) => {
+  open(new ShowRoom('tea'));
+  showFrame(1, 'jar');
+  snapshot('jar', leader);
+  showFrame(2, 'vase', result);
+  expect(toastText.value).toBe(text);
 });
