@@ -89,6 +89,11 @@ function parseDetail(text: string): AuditDetail {
   return second === undefined ? { name, value: first } : { name, before: first, value: second };
 }
 
+export const isEmpty = (value: unknown): boolean =>
+  value === null || value === '' || (Array.isArray(value) && !value.length);
+
+const saysSomething = ({ before, value }: AuditDetail): boolean => !isEmpty(before) || !isEmpty(value);
+
 function toPattern(sentence: string): RegExp {
   const literal = sentence.replace(/[().]/g, String.raw`\$&`);
   const source = literal.replace(/\{(\w+)\}/g, (_, name: string) => `(?<${name}>${BLANKS[name]})`);
@@ -115,7 +120,7 @@ export function auditParser<K extends string>(sentences: [K, string][]): (what: 
       const groups = pattern.exec(current)?.groups;
       if (!groups) continue;
       const { details = '', ...blanks } = groups;
-      return { ...entry, key, blanks, details: splitUnquoted(details, ';').map(parseDetail) };
+      return { ...entry, key, blanks, details: splitUnquoted(details, ';').map(parseDetail).filter(saysSomething) };
     }
     return entry;
   };

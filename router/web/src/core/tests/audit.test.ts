@@ -47,6 +47,11 @@ it('keeps a setting whole, whatever its text contains', () => {
   ]);
 });
 
+it('omits a setting that was absent and is still empty', () => {
+  const what = 'Saved the site settings [accent: null → ""; currencies: null → []; commission_bps: null → 0]';
+  expect(parse(what).details).toEqual([{ name: 'commission_bps', before: null, value: 0 }]);
+});
+
 it('keeps the summary of an older entry about settings', () => {
   expect(parse('Saved the tax settings with 3 rates; tax is on')).toMatchObject({
     key: 'audit.did.site.tax',

@@ -17,7 +17,7 @@ export const dashboard = {
   'dashboard.unpaid': 'Awaiting payment',
   'dashboard.escrow': 'Held for sellers',
   'dashboard.refunds_owed': 'Refunds due',
-  'dashboard.debt': 'Owed by sellers',
+  'dashboard.debt': 'Sellers’ debts, less credits',
   'dashboard.commission_owed': 'Commission to collect',
   'dashboard.topSellers': 'Top sellers',
   'dashboard.byDay': 'Sales by day',

@@ -19,7 +19,7 @@ export const dashboard: Record<keyof typeof english, string> = {
   'dashboard.unpaid': '결제 대기 금액',
   'dashboard.escrow': '정산 대기 금액',
   'dashboard.refunds_owed': '환불할 금액',
-  'dashboard.debt': '판매자 미납금',
+  'dashboard.debt': '판매자 미납금(추가 잔액 차감 후)',
   'dashboard.commission_owed': '받을 수수료',
   'dashboard.topSellers': '상위 판매자',
   'dashboard.byDay': '일별 매출',

@@ -1,5 +1,5 @@
 /** The details of an audit entry, in the reader's language and units. */
-import { type AuditDetail, parseAmount } from '../../core/audit';
+import { type AuditDetail, isEmpty, parseAmount } from '../../core/audit';
 import { locale, money, nameOf, t } from '../../i18n';
 
 /** The members of a table's row that are in minor units of its `currency`. */
@@ -34,8 +34,6 @@ function numberText(name: string, value: number, currency?: string): string {
   const [unit, unitMs] = TIME_UNITS.find(([, ms]) => value % ms === 0) ?? ['second', 1000];
   return format(value / unitMs, { style: 'unit', unit, unitDisplay: 'long' });
 }
-
-const isEmpty = (value: unknown): boolean => value === null || value === '' || (Array.isArray(value) && !value.length);
 
 function rowText(row: object): string {
   const currency = 'currency' in row ? String(row.currency) : undefined;

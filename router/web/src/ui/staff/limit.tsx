@@ -84,17 +84,17 @@ function LimitForm({ user, current, listed = [], onChange }: LimitProps): VNode 
   const parsed = parseMoney(text, currency);
   const limit = parsed.ok && !isAutomatic ? parsed.minor : undefined;
   const isInvalid = wasSubmitted && !parsed.ok;
+  const refresh = async (): Promise<Exposure[]> => {
+    const all = await getUserExposures(user);
+    setShown(all);
+    return all;
+  };
   const submit = (event: Event) => {
     const field = submitted(event);
     setSubmitted(true);
     if (limit === undefined && !isAutomatic) return;
     const role = field('role') === 'buyer' ? 'buyer' : 'seller';
     const chosenIn = (all: Exposure[]) => all.find((one) => one.role === role && one.currency === currency);
-    const refresh = async (): Promise<Exposure[]> => {
-      const all = await getUserExposures(user);
-      setShown(all);
-      return all;
-    };
     run(async () => {
       const seen = chosenIn(shown);
       const etag = seen ? seen.etag : unseenTag(chosenIn(await getUserExposures(user)));
