@@ -337,6 +337,65 @@ test('the studio explains a missed reserve, a ban of the leader and the relistin
   await page.waitForSelector(`${b.at('price')}[data-minor="9000"]`);
 });
 
+test('a new lot’s form closes without a question, and keeps its draft', OPTIONS, async () => {
+  const { page } = await openShow();
+  await page.click(b.at('add-lot'));
+  await page.fill('#f-title', 'Cup');
+  await page.fill('#f-start', '7000');
+  await page.click(b.at('add-another'));
+  await page.waitForSelector('dialog .banner.good');
+  await page.keyboard.press('Escape');
+  await closed(page);
+
+  await page.click(b.at('add-lot'));
+  await page.fill('#f-title', 'Bowl');
+  await page.keyboard.press('Escape');
+  await closed(page);
+  await page.click(b.at('add-lot'));
+  assert.equal(await page.inputValue('#f-title'), 'Bowl');
+
+  await page.keyboard.press('Escape');
+  await page.click(b.at('open-studio'));
+  await page.click(b.at('adjust-lot'));
+  await page.fill('#f-run-start', '4000');
+  await page.keyboard.press('Escape');
+  await closed(page);
+});
+
+test('the lot editor keeps its text when a tablet turns, and when the lot starts elsewhere', OPTIONS, async () => {
+  const { page, show, call, queue } = await openShow({ width: 1180 });
+  const id = await queue({ ...PLAIN_LOT, duration_ms: 600_000 });
+  await page.click(b.at('open-studio'));
+  await page.waitForSelector('.console-wide');
+  await edit(page, 'Cup');
+  await page.fill('#f-description', 'A chip on the rim');
+  await page.setViewportSize({ width: 820, height: 1180 });
+  await call('POST', `/shows/${show}/lots/${id}/start`, {});
+  await page.waitForSelector('dialog .banner:has-text("This lot has started")');
+  await page.click(SAVE);
+  await page.waitForSelector('.listing-form .field-error');
+  assert.equal(await page.inputValue('#f-description'), 'A chip on the rim');
+  await b.shot(page, 'lots-started-en-820');
+  await page.keyboard.press('Escape');
+  await page.click(`${QUESTION} ${b.at('yes')}`);
+  await page.waitForSelector('.console-narrow');
+});
+
+test('the live studio counts no sale until it has read the orders', OPTIONS, async () => {
+  const { page, show, call, queue, asBidder } = await openShow();
+  const id = await queue({ ...PLAIN_LOT, buy_now: 8_000 });
+  await call('POST', `/shows/${show}/lots/${id}/start`, {});
+  const mina = await asBidder();
+  await mina('POST', `/auctions/${id}/bids`, { amount: 8_000 });
+  await page.route('**/recap', (route) => route.abort());
+  await page.click(b.at('open-studio'));
+  await page.waitForSelector(`${b.at('outcome')}[data-outcome=sold]`);
+  assert.equal(await page.textContent(b.at('sales')), '–');
+  await page.waitForSelector('.console-panel .banner:has-text("Couldn’t load your orders")');
+  await page.unroute('**/recap');
+  await page.waitForSelector(`${b.at('sales')}:text-is("₩8,000")`);
+});
+
 test('a price that cards cannot be charged is refused at its field, and in its row', OPTIONS, async (t) => {
   const cluster = await startCluster('lots-cards', {}, 'stripe');
   t.after(() => cluster.stop());

@@ -16,7 +16,7 @@ import { startUploads } from '../state/uploads';
 import { Back } from '../ui/icons';
 import { lazy } from '../ui/kit/lazy';
 import { StudioHome } from '../ui/studio/home';
-import { ListingForm } from '../ui/studio/listingform';
+import { KeepsDraft, ListingForm } from '../ui/studio/listingform';
 import { MediaPicker } from '../ui/studio/media';
 import { photosOfLot } from '../ui/studio/sharedmedia';
 import { StudioWelcome } from '../ui/studio/welcome';
@@ -59,7 +59,7 @@ function NewListing(): VNode {
     <div class="studio-new">
       <a class="back" href="/studio"><Back />{t('studio.title')}</a>
       <h1 tabIndex={-1}>{t('studio.new')}</h1>
-      <ListingForm form={draft.form} onChange={draft.setForm} media={<MediaPicker original={original?.id} files={draft.files} onChange={draft.setFiles} />} submitLabel="studio.create" onSubmit={create} />
+      <ListingForm form={draft.form} onChange={draft.setForm} media={<MediaPicker original={original?.id} files={draft.files} onChange={draft.setFiles} />} status={<KeepsDraft />} submitLabel="studio.create" onSubmit={create} />
     </div>
   );
 }

@@ -6,6 +6,7 @@ import { users } from '../net/session';
 import { tabStore } from '../storage';
 import { defaultCurrency } from './currency';
 import { usePaymentSetup } from './payments';
+import { guardUnload } from './unload';
 
 export interface ListingDraft {
   form: Form;
@@ -37,6 +38,10 @@ export function useListingDraft(scope: string, durationMs: number, initial?: For
     if (!initial && payable && !payable.includes(form.currency))
       showForm((shown) => ({ ...shown, ...defaultAmounts(defaultCurrency(show)) }));
   }, [payable]);
+  // Closing the tab ends its storage.
+  const isDescribed = (['title', 'description'] as const).some((field) => form[field] !== (initial?.[field] ?? ''));
+  const isUnsent = isDescribed || files.length > 0;
+  useEffect(() => (isUnsent ? guardUnload() : undefined), [isUnsent]);
   const setFiles = (next: readonly File[]) => {
     pickedFiles.set(key, next);
     showFiles(next);

@@ -24,7 +24,7 @@ import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { termsLine } from './desk';
 import { AmountField, DurationField, Field, LOT_DURATION_MS } from './fields';
 import { LevelField, useOfferedLevels } from './level';
-import { ListingForm } from './listingform';
+import { KeepsDraft, ListingForm } from './listingform';
 import { MediaPicker } from './media';
 
 const DRAFTS_POLL_MS = 10_000;
@@ -125,6 +125,7 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
           showLevel={show.bidder_level}
           media={media}
           extra={extra}
+          status={<KeepsDraft />}
           submitLabel="studio.add.submit"
           onSubmit={add}
         />
@@ -197,6 +198,7 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
         })}
       </p>
       {media}
+      <KeepsDraft />
       <ErrorLine problem={action.problem} />
       <button type="submit" class="button big" disabled={action.isBusy}>
         {t('studio.add.submit')}

@@ -3,7 +3,7 @@
  * controls, and the chat. On narrow screens the camera fills the screen, the rest lies over it, and the panel opens as a sheet.
  */
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { compact, locale, t } from '../../i18n';
 import type { Room } from '../../state/room';
 import { useImmersive, useTitle } from '../../state/chrome';
@@ -11,6 +11,7 @@ import { guardNavigation } from '../../state/navigation';
 import { closeSheet, openSheet, sheetValue } from '../../state/sheets';
 import type { ShowRoom } from '../../state/show';
 import { guardUnload } from '../../state/unload';
+import { hasUnsavedForm } from '../../state/unsaved';
 import { Chat } from '../chat';
 import { Back, Eye, List } from '../icons';
 import { Confirm, Sheet } from '../kit/dialog';
@@ -20,6 +21,21 @@ import { LinkState } from '../link';
 import { useMediaQuery, useVisualViewport } from '../room/viewport';
 
 const WIDE = '(min-width: 1100px)';
+const LAYOUT_RETRY_MS = 250;
+
+/** A change of layout remounts the panel and its editors, so a rotated tablet keeps its layout while one is unsaved. */
+function useWideLayout(): boolean {
+  const fitsWide = useMediaQuery(WIDE);
+  const [isWide, setWide] = useState(fitsWide);
+  useLayoutEffect(() => {
+    if (isWide === fitsWide) return undefined;
+    const follow = () => hasUnsavedForm() || setWide(fitsWide);
+    follow();
+    const timer = setInterval(follow, LAYOUT_RETRY_MS);
+    return () => clearInterval(timer);
+  }, [isWide, fitsWide]);
+  return isWide;
+}
 
 /** While it is mounted, asks before a link, Back or a reload takes the seller off the page. */
 function LeaveWarning(): VNode | null {
@@ -79,7 +95,7 @@ export function StudioFrame({
   useTitle(title);
   const root = useRef<HTMLDivElement>(null);
   useVisualViewport(root);
-  const isWide = useMediaQuery(WIDE);
+  const isWide = useWideLayout();
   const isPanelOpen = sheetValue('panel') !== null;
   const { viewers } = room.feed.value;
   return (

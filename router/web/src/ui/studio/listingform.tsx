@@ -34,6 +34,9 @@ interface SectionProps {
   set: (change: Partial<Form>) => void;
 }
 
+/** Marks a form that holds a `ListingDraft`. The draft outlives the form, so leaving it needs no question. */
+export const KeepsDraft = (): VNode => <span hidden data-unsaved="false" />;
+
 interface ListingFormProps {
   form: Form;
   onChange: (form: Form) => void;
@@ -43,8 +46,8 @@ interface ListingFormProps {
   media: VNode;
   /** More fields, below the item's details. */
   extra?: ComponentChildren;
-  /** Shown above the button, for a caller that tracks its own request. */
-  status?: VNode;
+  /** Shown above the button: an editor's status, or `KeepsDraft`. */
+  status: VNode;
   isBusy?: boolean;
   submitLabel: Key;
   /** Rejects with the server's error. */

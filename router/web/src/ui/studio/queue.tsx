@@ -25,7 +25,7 @@ import { LotSummary, WaitingNote } from './lots/summary';
 /** The show's feed is public, so it does not carry the counts. */
 const PRE_BIDS_POLL_MS = 10_000;
 
-type OpenDialog = { name: 'edit' | 'duplicate'; auction: OwnAuction } | { name: 'run'; lot: Lot };
+type OpenDialog = { name: 'edit' | 'duplicate'; lot: Lot; auction: OwnAuction } | { name: 'run'; lot: Lot };
 
 /** `canRun` offers to start any lot now. */
 export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show: Show; canRun?: boolean }): VNode {
@@ -44,13 +44,16 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
   const [shown, started] = [searchLots(waiting, query), searchStarted(show, query)];
   const isSearching = query.trim() !== '';
   const selected = waiting.filter(({ auction }) => selection?.includes(auction));
-  const edited = open?.name === 'edit' ? waiting.find(({ auction }) => auction === open.auction.id) : undefined;
+  // Another tab can start or remove the lot while its dialog is open.
+  const stillWaiting = waiting.find(({ auction }) => auction === open?.lot.auction);
   const close = () => {
     setOpen(undefined);
     select(undefined);
     recount();
     reserves.reload();
   };
+  const edit = (lot: Lot) =>
+    action.run(async () => setOpen({ name: 'edit', lot, auction: await getOwnAuction(lot.auction) }));
   const checkbox = (lots: Lot[]) => {
     const ids = lots.map(({ auction }) => auction);
     const isChecked = ids.length > 0 && ids.every((id) => selection?.includes(id));
@@ -109,7 +112,7 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
               ) : (
                 <LotControls
                   {...{ lot, index, isSearching, order }}
-                  onEdit={() => action.run(async () => setOpen({ name: 'edit', auction: await getOwnAuction(id) }))}
+                  onEdit={() => edit(lot)}
                   onRequeue={() => action.run(async () => room.changed(await changeLot(show.id, id, 'requeue')))}
                   onRun={canRun ? () => setOpen({ name: 'run', lot }) : undefined}
                 >
@@ -130,25 +133,20 @@ export function LotQueue({ room, show, canRun = false }: { room: ShowRoom; show:
           </ol>
         </>
       )}
-      {open?.name === 'edit' && edited && (
+      {open?.name === 'edit' && (
         <LotEditor
           room={room}
           show={show}
-          lot={edited}
+          lot={stillWaiting ?? open.lot}
+          isWaiting={stillWaiting !== undefined}
           auction={open.auction}
-          preBids={preBids[edited.auction] ?? 0}
+          preBids={preBids[open.lot.auction] ?? 0}
           onDuplicate={() => setOpen({ ...open, name: 'duplicate' })}
           onClose={close}
         />
       )}
       {open?.name === 'duplicate' && <AddLotDialog room={room} show={show} original={open.auction} onClose={close} />}
-      {open?.name === 'run' && (
-        <RunNowDialog
-          room={room}
-          lot={waiting.find(({ auction }) => auction === open.lot.auction) ?? open.lot}
-          onClose={close}
-        />
-      )}
+      {open?.name === 'run' && <RunNowDialog room={room} lot={stillWaiting ?? open.lot} onClose={close} />}
     </div>
   );
 }

@@ -9,7 +9,7 @@ import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
 import { useAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
-import { salesText, useShowSales } from '../../state/recap';
+import { salesText, type ShowSales, useShowSales } from '../../state/recap';
 import { ShowRoom } from '../../state/show';
 import { Bidders, useRequestCount } from '../admission';
 import { Cover } from '../cover';
@@ -17,7 +17,7 @@ import { Edit, Plus } from '../icons';
 import { Confirm } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { lazy } from '../kit/lazy';
-import { ErrorLine, WarningBanner } from '../kit/states';
+import { ErrorLine, SkeletonRows, WarningBanner } from '../kit/states';
 import { BidLog } from '../log';
 import { SetupReminder } from '../payments/checklist';
 import { AddLotDialog } from './addlot';
@@ -44,8 +44,6 @@ const ShowRecapPage = lazy(
   async () => (await withStrings(import('../sales/recap'), 'orders', 'parcels')).ShowRecapPage,
 );
 
-const soldCount = (show: Show): number => show.lots.filter(({ outcome }) => outcome === 'sold').length;
-
 function audienceOf({ rehearsal, phase, stream }: Show): Key {
   if (rehearsal) return 'studio.audience.rehearsal';
   if (phase === 'upcoming') return 'studio.audience.upcoming';
@@ -59,8 +57,8 @@ export function ShowStudio({ id }: { id: string }): VNode {
   const [isAdding, setIsAdding] = useState(false);
   const reported = room.show.value;
   const isOver = reported?.phase === 'ended';
-  const { lots } = useShowSales(isOver || reported?.seller !== room.me.value?.id ? undefined : reported);
-  const show = reported && (isOver ? reported : { ...reported, lots });
+  const sales = useShowSales(isOver || reported?.seller !== room.me.value?.id ? undefined : reported);
+  const show = reported && (isOver ? reported : { ...reported, lots: sales.lots });
   const lot = room.lot.value;
   const running = lot?.id === show?.current ? lot?.auction.value : undefined;
   const requests = useRequestCount(running);
@@ -104,7 +102,7 @@ export function ShowStudio({ id }: { id: string }): VNode {
       panel={{
         title: t('show.lots'),
         count: upcoming(show).length,
-        content: <Panel room={room} show={show} onAdd={add} />,
+        content: <Panel room={room} show={show} sales={sales} onAdd={add} />,
       }}
     >
       <RehearsalNote show={show} />
@@ -231,7 +229,8 @@ function EndShow({ room, show }: ShowProps): VNode {
   );
 }
 
-function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode {
+function Panel({ room, show, sales, onAdd }: ShowProps & { sales: ShowSales; onAdd: () => void }): VNode {
+  const { sold, hasFailed } = sales;
   const [tab, setTab] = useState<'queue' | 'sold' | 'bids'>('queue');
   const [isEditing, setIsEditing] = useState(false);
   const lot = room.lot.value;
@@ -240,11 +239,12 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
     <>
       <Stats
         items={[
-          { label: t('studio.sales'), value: salesText(show.lots) || '–', testId: 'sales' },
-          { label: t('outcome.sold'), value: `${soldCount(show)}/${show.lots.length}` },
+          { label: t('studio.sales'), value: salesText(sold ?? []) || '–', testId: 'sales' },
+          { label: t('outcome.sold'), value: `${sold?.length ?? '–'}/${show.lots.length}` },
           { label: t('studio.came'), value: totalViewers(room), testId: 'came' },
         ]}
       />
+      {hasFailed && <WarningBanner text={t('studio.salesFailed')} />}
       {auction && <Commission lot={auction} />}
       {auction?.approval && auction.phase !== 'closed' && <Bidders auction={auction} seller={show.seller} />}
       <div class="panel-tabs">
@@ -277,7 +277,7 @@ function Panel({ room, show, onAdd }: ShowProps & { onAdd: () => void }): VNode 
         </button>
       </div>
       {tab === 'queue' && <LotQueue room={room} show={show} canRun={show.current == null} />}
-      {tab === 'sold' && <SoldLots room={room} show={show} />}
+      {tab === 'sold' && (sold || hasFailed ? <SoldLots room={room} show={show} /> : <SkeletonRows />)}
       {tab === 'bids' && (
         <>
           <Bidders auction={{ id: show.id, approval: false, currency: '', phase: 'live' }} seller={show.seller} />

@@ -9,7 +9,7 @@ import { changeLot, countPreBids, removeLot } from '../../../net/studio';
 import { useSingleAction } from '../../../state/action';
 import type { ShowRoom } from '../../../state/show';
 import { Confirm, confirmDiscard } from '../../kit/dialog';
-import { ErrorLine } from '../../kit/states';
+import { ErrorLine, WarningBanner } from '../../kit/states';
 import { ListingEditor } from '../editors';
 import { useLabelField } from './label';
 
@@ -30,6 +30,7 @@ interface LotEditorProps {
   room: ShowRoom;
   show: Show;
   lot: Lot;
+  isWaiting: boolean;
   auction: OwnAuction;
   preBids: number;
   onDuplicate: () => void;
@@ -40,7 +41,8 @@ interface LotEditorProps {
 const leave = ({ currentTarget }: { currentTarget: Element }, proceed: () => void): void =>
   confirmDiscard(proceed, currentTarget.closest('dialog') ?? undefined);
 
-export function LotEditor({ room, show, lot, auction, preBids, onDuplicate, onClose }: LotEditorProps): VNode {
+export function LotEditor(props: LotEditorProps): VNode {
+  const { room, show, lot, isWaiting, auction, preBids, onDuplicate, onClose } = props;
   const [warning, warn] = useState<Warning | undefined>(undefined);
   const action = useSingleAction();
   const label = useLabelField(room, show, lot);
@@ -73,6 +75,7 @@ export function LotEditor({ room, show, lot, auction, preBids, onDuplicate, onCl
         confirmAddingMedia={() => confirm('photos')}
         onClose={onClose}
       >
+        {!isWaiting && <WarningBanner text={t('studio.lot.left')} />}
         <div class="lever-row">
           <button
             type="button"

@@ -54,7 +54,7 @@ export function RunNowDialog({ room, lot, onClose }: { room: ShowRoom; lot: Lot;
       <div class="queue-lot">
         <LotSummary lot={lot}>{termsLine(lot)}</LotSummary>
       </div>
-      <div class="field-pair">
+      <div class="field-pair" data-transient>
         <AmountField
           name="run-start"
           apiField="start_price"
