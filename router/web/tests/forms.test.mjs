@@ -54,18 +54,20 @@ async function openAndClick({ page }, address, button) {
 
 const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
 
-async function paidOrder() {
+async function wonLot() {
   await put(ann, '/me/wallet/address', HOME);
   const { id } = await post(sora, '/auctions', LOT);
   await post(sora, `/auctions/${id}/start`);
   await post(ann, `/auctions/${id}/bids`, { amount: LOT.buy_now });
   // The saved address checks the order out.
   const readOrder = () => get(ann, `/orders/${id}`).catch(() => undefined);
-  const { total } = await eventually(
-    'the order awaits payment',
-    readOrder,
-    (order) => order?.state === 'awaiting_payment',
-  );
+  await eventually('the order awaits payment', readOrder, (order) => order?.state === 'awaiting_payment');
+  return id;
+}
+
+async function paidOrder() {
+  const id = await wonLot();
+  const { total } = await get(ann, `/orders/${id}`);
   await post(sora, `/orders/${id}/actions`, { action: 'confirm_payment', amount: total });
   return id;
 }
@@ -288,6 +290,49 @@ describe('forms', { timeout: 600_000 }, () => {
     }
   });
 
+  test('a return of another lot of the parcel acts on what the page showed', async () => {
+    await patch(olga, '/admin/site/returns', { withdrawal_days: 7, traders_only: false });
+    const lots = [await wonLot(), await wonLot()];
+    const [own, other] = lots;
+    const act = (who, id, body) => post(who, `/orders/${id}/actions`, body);
+    await act(sora, own, { action: 'confirm_payment', amount: (await get(sora, `/orders/${own}`)).amount_due });
+
+    // A shipment that has failed is still unsaved.
+    const { page } = sora;
+    await page.goto(url(`/orders/${own}`));
+    await page.fill('[name=carrier]', 'UPS');
+    await page.route('**/actions*', (route) => route.abort());
+    await page.click('[data-action=ship]');
+    await page.waitForSelector('.order-status .field-error');
+    await page.unroute('**/actions*');
+    await page.click('.order-page a[href="/sales"]');
+    await page.click(`[role=alertdialog] ${b.at('no')}`);
+    await page.click('[data-action=ship]');
+    await awaitStatus(page, 'shipped');
+
+    await act(ann, own, { action: 'confirm_delivery' });
+    await act(ann, own, { action: 'withdraw', lots });
+    const acceptOther = async (meanwhile) => {
+      await page.click('[data-action=accept_return]');
+      await page.check(`[name=lot][value="${other}"]`);
+      await page.uncheck(`[name=lot][value="${own}"]`);
+      await meanwhile?.();
+      await page.click(b.at('yes'));
+    };
+    const shipBack = (id) => act(ann, id, { action: 'ship_return', lots: [id], carrier: 'UPS', tracking_number: '9' });
+    await acceptOther(() => shipBack(other));
+    await page.waitForSelector(`${b.at('return-dialog')} .field-error:has-text("Nothing was done")`);
+    await look(page, 'return-outdated');
+    assert.equal((await get(sora, `/orders/${other}`)).withdrawal.stage, 'shipped');
+
+    await shipBack(own);
+    await page.click(`${b.at('return-dialog')} .dialog-head button`);
+    await page.waitForSelector(`${b.at('returns')}[data-stage=shipped]`);
+    await acceptOther();
+    await page.waitForURL(`**/orders/${other}*`);
+    assert.equal((await get(sora, `/orders/${other}`)).withdrawal.stage, 'accepted');
+  });
+
   test('the site’s settings', () =>
     checkRecord(olga, {
       source: 'ui/site/settings.tsx',
@@ -446,6 +491,25 @@ describe('forms', { timeout: 600_000 }, () => {
         put(sora, api, { kind: 'trader', details: { ...BUSINESS, address: '2 High Street', legal_name: 'Kiln plc' } }),
       difference: /Legal name\s+Was\s+Kiln Ltd\s+Now\s+Kiln plc/,
     });
+  });
+
+  test('collapsing a section keeps the note in it, until a decision has sent it', async () => {
+    const { page } = olga;
+    await openAndClick(olga, `/staff?tab=users&q=${sora.id}`, b.at('user-identity'));
+    const section = `details:has(> ${b.at('user-identity')})`;
+    await page.fill(`${section} [name=note]`, 'The register has another address');
+    for (const isOpen of [false, true]) {
+      const toggled = await page.$eval(section, (details) => {
+        details.open = !details.open;
+        return new Promise((resolve) => details.addEventListener('toggle', () => setTimeout(resolve, 0, details.open)));
+      });
+      assert.equal(toggled, isOpen);
+    }
+    assert.equal(await page.inputValue(`${section} [name=note]`), 'The register has another address');
+    await page.click(`${section} button:text-is("Verify")`);
+    await page.waitForSelector(`${section} .badge.good`);
+    await page.click('[data-list=site]');
+    await page.waitForURL('**/staff?tab=site');
   });
 
   test('an application to sell', async () => {

@@ -1,6 +1,7 @@
-/** A collapsible section. Its content is mounted only while it is open, so a closed one sends no requests. */
+/** A collapsible section. Closing it unmounts its content, which stops its requests, unless that holds unsaved input. */
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
+import { hasUnsavedForm } from '../../state/unsaved';
 
 interface DisclosureProps {
   title: string;
@@ -12,14 +13,15 @@ interface DisclosureProps {
 
 export function Disclosure({ title, testId, startsOpen = false, isPanel = false, children }: DisclosureProps): VNode {
   const [isOpen, setOpen] = useState(startsOpen);
+  const [isMounted, setMounted] = useState(startsOpen);
+  const toggle = ({ currentTarget: details }: { currentTarget: HTMLDetailsElement }): void => {
+    setOpen(details.open);
+    setMounted(details.open || hasUnsavedForm(details));
+  };
   return (
-    <details
-      class={isPanel ? 'panel disclosure' : 'disclosure'}
-      open={isOpen}
-      onToggle={(event) => setOpen(event.currentTarget.open)}
-    >
+    <details class={isPanel ? 'panel disclosure' : 'disclosure'} open={isOpen} onToggle={toggle}>
       <summary data-testid={testId}>{title}</summary>
-      {isOpen && <div class="stack">{children}</div>}
+      {isMounted && <div class="stack">{children}</div>}
     </details>
   );
 }

@@ -81,6 +81,8 @@ export function OrderActions({
   const [refunding, setRefunding] = useState<PartialAction | undefined>(undefined);
   const { isBusy, problem, run } = useSingleAction();
   const [asking, ask] = useState<Question | undefined>(undefined);
+  // A refusal is shown outside the shipping form, which would therefore count as saved.
+  const [isUnsent, setUnsent] = useState(false);
   const awaitsTax = order.tax?.status === 'pending';
   const steps = availableSteps(order).filter((step) => !awaitsTax || !isPaymentStep(step));
   // The server checks a payment's amount. Any other step may mean something else in another state, or with another amount.
@@ -105,7 +107,12 @@ export function OrderActions({
       }
     });
   const send: Send = (request, shown) =>
-    run(() => actOnShown(shown, request, { session: hat, onOutdated: onChange }).then(onChange));
+    run(async () => {
+      setUnsent(true);
+      onChange(await actOnShown(shown, request, { session: hat, onOutdated: onChange }));
+      setUnsent(false);
+    });
+  const shipForm = <ShipForm order={order} isUnsent={isUnsent} send={send} />;
   const amount = money(order.amount_due, order.currency);
   const button = (step: Step, style: string) =>
     steps.includes(step) && (
@@ -137,7 +144,7 @@ export function OrderActions({
         order.state === 'awaiting_payment' &&
         order.seller_active &&
         !order.payment_hold && <CardPayment order={order} onChange={onChange} reload={reload} />}
-      {canShip && order.state === 'paid' && <ShipForm order={order} send={send} />}
+      {canShip && order.state === 'paid' && shipForm}
       <div class="order-buttons">
         {order.available_actions.includes('checkout') && order.state === 'awaiting_checkout' && (
           <a class="button" data-action="checkout" href={href({ page: 'checkout', id: order.auction })}>
@@ -181,7 +188,7 @@ export function OrderActions({
       {canShip && order.state === 'shipped' && (
         <details class="disclosure">
           <summary>{t('order.editTracking')}</summary>
-          <ShipForm order={order} send={send} />
+          {shipForm}
         </details>
       )}
       <MoneyError problem={problem} currency={order.currency} />
@@ -250,7 +257,7 @@ function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: st
   );
 }
 
-function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
+function ShipForm({ order, isUnsent, send }: { order: OrderPage; isUnsent: boolean; send: Send }): VNode {
   const [heldBack, holdBack] = useState<string[]>([]);
   // The order when the seller began to type. A poll may change its address meanwhile.
   const [shown, setShown] = useState<OrderPage | undefined>(undefined);
@@ -272,6 +279,7 @@ function ShipForm({ order, send }: { order: OrderPage; send: Send }): VNode {
   };
   return (
     <form class="stack" onSubmit={submit} onInput={() => setShown(shown ?? order)}>
+      {isUnsent && <span hidden data-unsaved="true" />}
       {paid.length > 1 && (
         <fieldset class="parcel-lots">
           <legend>{t('order.inParcel')}</legend>

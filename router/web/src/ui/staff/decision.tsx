@@ -18,7 +18,12 @@ interface DecisionProps {
 export function Decision({ index, isApproved, approveLabel, onDecide }: DecisionProps): VNode {
   const { isBusy, problem, run } = useSingleAction();
   const [note, setNote] = useState('');
-  const decide = (approves: boolean): void => run(() => onDecide(approves, note.trim()));
+  const decide = (approves: boolean): void =>
+    run(async () => {
+      await onDecide(approves, note.trim());
+      // A row that stays would otherwise count as unsaved.
+      setNote('');
+    });
   return (
     <div class="staff-form">
       <input

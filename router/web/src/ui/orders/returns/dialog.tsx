@@ -6,14 +6,13 @@ import { billedLots } from '../../../core/bill';
 import type { OrderPage } from '../../../core/order';
 import { lotsFor, quotedRefund, type ReturnAction } from '../../../core/returns';
 import { money, t } from '../../../i18n';
-import { actOnOrder } from '../../../net/orders';
 import type { Hat as SessionRole } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
 import { Dialog } from '../../kit/dialog';
 import { submitted } from '../../kit/forms';
 import { GuardedButton } from '../../kit/guarded';
 import { MoneyError } from '../../payments/refusal';
-import { actOnShown } from '../act';
+import { actOnShownLots } from '../act';
 
 /** Some of the buyer's actions mean something else when they are repeated, or when staff take them. */
 export function wordingOf(
@@ -29,7 +28,7 @@ interface ReturnDialogProps {
   action: ReturnAction;
   order: OrderPage;
   session: SessionRole;
-  /** Gets the order of the first chosen item. */
+  /** Gets the order of a chosen item, which is the page's own if that is among them. */
   onDone: (order: OrderPage) => void;
   onClose: () => void;
 }
@@ -46,19 +45,13 @@ export function ReturnDialog({ action, order: opened, session, onDone, onClose }
   const wording = wordingOf(action, order);
   const submit = (event: Event): void => {
     const value = submitted(event);
-    const [auction] = lots;
-    if (!auction) return;
+    if (lots.length === 0) return;
     const request =
       action === 'ship_return'
         ? { action, lots, carrier: value('carrier'), tracking_number: value('tracking') }
         : { action, lots };
     run(async () => {
-      const isShown = auction === order.auction;
-      onDone(
-        await (isShown
-          ? actOnShown(order, request, { session, onOutdated: setOrder })
-          : actOnOrder({ auction, offer: order.offer }, session, request)),
-      );
+      onDone(await actOnShownLots(order, request, { session, onOutdated: setOrder }));
       onClose();
     });
   };
