@@ -30,7 +30,6 @@ const UNCHECKED_FORMS: Record<string, string> = {
   'ui/orders/aftersale/chargebacks.tsx': 'uses `useEditor` for its one field, and exists only with a card processor',
   'ui/orders/aftersale/problem.tsx': CREATES,
   'ui/orders/aftersale/thread.tsx': CREATES,
-  'ui/orders/checkout.tsx': GUARDED,
   'ui/orders/followup.tsx': GUARDED,
   'ui/orders/returns/dialog.tsx': DECIDES,
   'ui/payments/methodform.tsx': GUARDED,
@@ -70,7 +69,6 @@ const UNCONDITIONAL_WRITES: Record<string, string> = {
   '/api/v1/me/push': SWITCH,
   '/api/v1/me/reminders/{id}': SWITCH,
   '/api/v1/me/saved-shows/{id}': SWITCH,
-  '/api/v1/orders/{id}/checkout': 'has the total in its body',
   '/api/v1/orders/{id}/messages/read': 'only moves forward',
 };
 

@@ -81,8 +81,8 @@ export const getParcelReceipt = (
   );
 export const getQuote = (id: string, combine: boolean, to?: { country: string; postal_code: string }): Promise<Quote> =>
   ask('get', '/api/v1/orders/{id}/quote', { at: { id }, query: { combine, ...to }, hat: 'bidder' });
-export const checkOut = (id: string, body: Schemas['Checkout']): Promise<OrderPage> =>
-  ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder' });
+export const checkOut = (id: string, body: Schemas['Checkout'], etag: Etag): Promise<OrderPage> =>
+  ask('put', '/api/v1/orders/{id}/checkout', { at: { id }, body, hat: 'bidder', ...ifMatch(etag) });
 /** With `etag`, it fails if the order has changed. Requests with the same `key` act once. */
 export const actOnOrder = (
   { auction: id, offer }: OrderRef,

@@ -26,6 +26,13 @@ export function guardNavigation(ask: Guard, applies = (leavesPage: boolean) => l
 const activeGuard = (leavesPage: boolean): Guard | undefined =>
   [...guards].findLast(([, applies]) => applies(leavesPage))?.[0];
 
+/** For a change of the query that closes a form. */
+export function askBeforeLeaving(proceed: () => void): void {
+  const guard = activeGuard(false);
+  if (guard) guard(proceed);
+  else proceed();
+}
+
 function publishLocation(): void {
   cancelAnimationFrame(restoreFrame);
   batch(() => {

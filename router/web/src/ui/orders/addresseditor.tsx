@@ -6,7 +6,7 @@ import type { ShippingAddress } from '../../core/order';
 import type { Wallet } from '../../core/payments';
 import { t } from '../../i18n';
 import { getWallet, saveAddress } from '../../net/payments';
-import { useEditor } from '../../state/editor';
+import { type Editor, useEditor } from '../../state/editor';
 import { byKey } from '../kit/controls';
 import { EditorStatus } from '../kit/editorstatus';
 import { AddressError, AddressForm, countryName } from './address';
@@ -26,14 +26,27 @@ interface AddressEditorProps<R> {
   children?: ComponentChildren;
 }
 
-function toDraft({ address }: Addressed) {
+export function toAddressDraft({ address }: Addressed) {
   const values = address ?? blankAddress(navigator.language);
   return { country: values.country, ...byKey(FIELDS, (field) => values[field] ?? '') };
 }
 
+/** The changes that were made to the address elsewhere. The form shows its refusals itself. */
+export function AddressConflict<R>({ editor }: { editor: Editor<R, ReturnType<typeof toAddressDraft>> }): VNode {
+  return (
+    <EditorStatus
+      editor={{ ...editor, problem: undefined }}
+      labels={{
+        ...byKey(FIELDS, (field) => t(`address.${field}`)),
+        country: [t('address.country'), (code) => countryName(code)],
+      }}
+    />
+  );
+}
+
 export function AddressEditor<R extends Addressed>(props: AddressEditorProps<R>): VNode {
   const { record, load, write, onSaved, submitLabel, children } = props;
-  const editor = useEditor({ record, toDraft, load });
+  const editor = useEditor({ record, toDraft: toAddressDraft, load });
   const { draft: address, problem } = editor;
   const [invalid, setInvalid] = useState<AddressField[]>([]);
   const reject = (fields: AddressField[]): void => {
@@ -56,13 +69,7 @@ export function AddressEditor<R extends Addressed>(props: AddressEditorProps<R>)
     <form class="stack" onSubmit={submit} noValidate>
       {children}
       <AddressForm address={address} invalid={invalid} onChange={edit} />
-      <EditorStatus
-        editor={{ ...editor, problem: undefined }}
-        labels={{
-          ...byKey(FIELDS, (field) => t(`address.${field}`)),
-          country: [t('address.country'), (code) => countryName(code)],
-        }}
-      />
+      <AddressConflict editor={editor} />
       {!refused && <AddressError problem={problem} />}
       <button type="submit" class="button big" aria-disabled={editor.isBusy}>
         {submitLabel}

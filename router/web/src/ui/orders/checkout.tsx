@@ -9,15 +9,18 @@ import { money, t } from '../../i18n';
 import { isSiteBusy, problemOf } from '../../net/api';
 import { actOnOrder, checkOut, findKnownAddress, getOrderPage, getQuote } from '../../net/orders';
 import { useSingleAction } from '../../state/action';
+import { useEditor } from '../../state/editor';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
 import { SimulatedNotice } from '../payments/parts';
 import { AddressError, AddressForm, AddressView } from './address';
+import { AddressConflict, toAddressDraft } from './addresseditor';
 import { GuestWarning, LotList, OrderNotFound, Totals } from './parts';
 
 const REQUOTE_DELAY_MS = 400;
 
 interface Start {
+  order: OrderPage;
   quote: Quote;
   address: ShippingAddress;
   /** The tax for the last address could not be calculated. */
@@ -49,7 +52,8 @@ export function CheckoutFlow(props: CheckoutProps): VNode {
       const isOpen = order.available_actions.includes('checkout') && (order.state === 'awaiting_checkout' || isEditing);
       if (!isOpen) return setStart({ done: order });
       const quote = await getQuote(id, true);
-      setStart({ quote, address: await startingAddress(quote), wasRefused: order.tax?.status === 'address_refused' });
+      const wasRefused = order.tax?.status === 'address_refused';
+      setStart({ order, quote, address: await startingAddress(quote), wasRefused });
     });
   useEffect(load, []);
   useEffect(() => (start && 'done' in start ? onDone(start.done) : undefined), [start]);
@@ -119,10 +123,19 @@ function useQuote(
 }
 
 function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { start: Start }): VNode {
-  const [address, setAddress] = useState(start.address);
+  const editor = useEditor<OrderPage, ReturnType<typeof toAddressDraft>>({
+    record: { ...start.order, address: start.address },
+    toDraft: (order) => toAddressDraft({ address: order.address ?? start.address }),
+    load: () => getOrderPage(id, 'bidder'),
+  });
+  const address = editor.draft;
   const [hasForm, showForm] = useState(!isSheet || start.wasRefused || missingFields(start.address).length > 0);
   const [invalid, setInvalid] = useState<AddressField[]>([]);
-  const { isBusy, problem, run } = useSingleAction();
+  const combining = useSingleAction();
+  const isBusy = editor.isBusy || combining.isBusy;
+  // A refused field is marked in the form instead.
+  const problem = combining.problem ?? (refusedField(address, editor.problem?.field) ? undefined : editor.problem);
+  const paymentPage = useRef<string | null | undefined>(undefined);
   const { quote, combine, refusal, requote } = useQuote(id, start.quote, address);
   const locked = quote.address_locked ? quote.address : undefined;
   const openForm = (field: AddressField = 'name') => {
@@ -135,24 +148,22 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
     setInvalid(fields);
     if (fields.length > 0) openForm(fields[0]);
   };
-  const place = async () => {
+  const place = async ({ etag }: OrderPage): Promise<OrderPage> => {
     try {
-      const order = await checkOut(id, {
-        address: locked ?? cleanAddress(address),
-        lots: quote.lots.map((lot) => lot.auction),
-        total: quote.total,
-      });
+      const lots = quote.lots.map((lot) => lot.auction);
+      const order = await checkOut(id, { address: locked ?? cleanAddress(address), lots, total: quote.total }, etag);
       // The quote lacks added tax, so the buyer sees the order's total before paying.
       const lacksTax = quote.plus_tax || order.tax?.status === 'pending';
-      if (quote.payment_mode !== 'provider' || order.payment_hold || lacksTax) return onDone(order);
+      if (quote.payment_mode !== 'provider' || order.payment_hold || lacksTax) return order;
       // The quote also lacks the lots of an open payment page, which this payment would take over.
-      if (order.amount_due !== quote.total) return onDone(order);
+      if (order.amount_due !== quote.total) return order;
       const paying = await actOnOrder(order, 'bidder', { action: 'pay', amount: quote.total });
-      onDone(paying, paying.charge?.url);
+      paymentPage.current = paying.charge?.url;
+      return paying;
     } catch (caught) {
       const { code, field: path } = problemOf(caught);
       const field = refusedField(address, path);
-      if (field) return reject([field]);
+      if (field) reject([field]);
       if (path === 'address') openForm('postal_code');
       if (code === 'stale') await requote(combine);
       throw caught;
@@ -162,11 +173,11 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
     event.preventDefault();
     const missing = locked ? [] : missingFields(address);
     reject(missing);
-    if (missing.length === 0) run(place);
+    if (missing.length === 0 && !isBusy) editor.save(place, (order) => onDone(order, paymentPage.current));
   };
   const edit = (next: ShippingAddress) => {
     setInvalid(invalid.filter((field) => next[field] === address[field]));
-    setAddress(next);
+    editor.change(next);
   };
   const payControls = (
     <>
@@ -196,7 +207,12 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
           <LotList lots={quote.lots} currency={quote.currency} hasLinks={!isSheet} />
           {start.quote.lots.length > 1 && (
             <label class="choice">
-              <input type="checkbox" id="combine" checked={combine} onChange={() => run(() => requote(!combine))} />
+              <input
+                type="checkbox"
+                id="combine"
+                checked={combine}
+                onChange={() => editor.isBusy || combining.run(() => requote(!combine))}
+              />
               <span>{t('checkout.combine', { n: start.quote.lots.length })}</span>
             </label>
           )}
@@ -210,12 +226,13 @@ function CheckoutForm({ id, isSheet = false, onDone, start }: CheckoutProps & { 
               </button>
             )}
           </div>
-          {start.wasRefused && address === start.address && <p class="banner warn">{t('address.untaxable')}</p>}
+          {start.wasRefused && !editor.isEdited && <p class="banner warn">{t('address.untaxable')}</p>}
           {hasForm && !locked ? (
             <AddressForm address={address} invalid={invalid} onChange={edit} />
           ) : (
             <AddressView address={locked ?? address} />
           )}
+          <AddressConflict editor={editor} />
           {locked && <p class="hint">{t('checkout.locked')}</p>}
         </section>
         <section class="panel stack checkout-total">

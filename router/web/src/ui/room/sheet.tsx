@@ -29,9 +29,12 @@ export function RoomSheet({ title, testId, isTall = false, children }: RoomSheet
   useLayoutEffect(() => {
     const sheet = element.current;
     // Escape belongs to a modal dialog or a later sheet, if one covers this sheet.
-    const onKey = ({ key, isComposing }: KeyboardEvent) => {
+    const onKey = (event: KeyboardEvent) => {
       const isCovered = sheet?.matches(':has(~ .room-sheet)') || document.querySelector('dialog[open]');
-      if (key === 'Escape' && !isComposing && !isCovered) closeSheet();
+      if (event.key !== 'Escape' || event.isComposing || isCovered) return;
+      // The same key press would otherwise dismiss the question about unsaved input.
+      event.preventDefault();
+      closeSheet();
     };
     sheet?.focus({ preventScroll: true });
     document.addEventListener('keydown', onKey);
