@@ -54,10 +54,15 @@ async function openAndClick({ page }, address, button) {
 
 const report = (id) => post(ann, `/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
 
-async function wonLot() {
+const act = (who, id, body) => post(who, `/orders/${id}/actions`, body);
+const shipBack = (id) => act(ann, id, { action: 'ship_return', lots: [id], carrier: 'UPS', tracking_number: '9' });
+
+/** The lots of one `show` share a parcel. */
+async function wonLot(show) {
   await put(ann, '/me/wallet/address', HOME);
   const { id } = await post(sora, '/auctions', LOT);
-  await post(sora, `/auctions/${id}/start`);
+  if (show) await post(sora, `/shows/${show}/lots`, { auction: id });
+  await post(sora, `${show ? `/shows/${show}/lots` : '/auctions'}/${id}/start`);
   await post(ann, `/auctions/${id}/bids`, { amount: LOT.buy_now });
   // The saved address checks the order out.
   const readOrder = () => get(ann, `/orders/${id}`).catch(() => undefined);
@@ -290,16 +295,9 @@ describe('forms', { timeout: 600_000 }, () => {
     }
   });
 
-  test('a return of another lot of the parcel acts on what the page showed', async () => {
-    await patch(olga, '/admin/site/returns', { withdrawal_days: 7, traders_only: false });
-    const lots = [await wonLot(), await wonLot()];
-    const [own, other] = lots;
-    const act = (who, id, body) => post(who, `/orders/${id}/actions`, body);
-    await act(sora, own, { action: 'confirm_payment', amount: (await get(sora, `/orders/${own}`)).amount_due });
-
-    // A shipment that has failed is still unsaved.
+  test('a shipment that has failed is still unsaved', async () => {
     const { page } = sora;
-    await page.goto(url(`/orders/${own}`));
+    await page.goto(url(`/orders/${await paidOrder()}`));
     await page.fill('[name=carrier]', 'UPS');
     await page.route('**/actions*', (route) => route.abort());
     await page.click('[data-action=ship]');
@@ -309,9 +307,21 @@ describe('forms', { timeout: 600_000 }, () => {
     await page.click(`[role=alertdialog] ${b.at('no')}`);
     await page.click('[data-action=ship]');
     await awaitStatus(page, 'shipped');
+    await page.click('.order-page a[href="/sales"]');
+    await page.waitForURL(url('/sales'));
+  });
 
+  test('a return of another lot of the parcel acts on what the page showed', async () => {
+    await patch(olga, '/admin/site/returns', { withdrawal_days: 7, traders_only: false });
+    const { id: show } = await post(sora, '/shows', { title: 'Friday' });
+    const lots = [await wonLot(show), await wonLot(show)];
+    const [own, other] = lots;
+    await act(sora, own, { action: 'confirm_payment', amount: (await get(sora, `/orders/${own}`)).amount_due });
+    await act(sora, own, { action: 'ship', carrier: 'UPS' });
     await act(ann, own, { action: 'confirm_delivery' });
     await act(ann, own, { action: 'withdraw', lots });
+    const { page } = sora;
+    await page.goto(url(`/orders/${own}`));
     const acceptOther = async (meanwhile) => {
       await page.click('[data-action=accept_return]');
       await page.check(`[name=lot][value="${other}"]`);
@@ -319,7 +329,6 @@ describe('forms', { timeout: 600_000 }, () => {
       await meanwhile?.();
       await page.click(b.at('yes'));
     };
-    const shipBack = (id) => act(ann, id, { action: 'ship_return', lots: [id], carrier: 'UPS', tracking_number: '9' });
     await acceptOther(() => shipBack(other));
     await page.waitForSelector(`${b.at('return-dialog')} .field-error:has-text("Nothing was done")`);
     await look(page, 'return-outdated');
@@ -327,6 +336,7 @@ describe('forms', { timeout: 600_000 }, () => {
 
     await shipBack(own);
     await page.click(`${b.at('return-dialog')} .dialog-head button`);
+    await page.click(`[role=alertdialog] ${b.at('yes')}`);
     await page.waitForSelector(`${b.at('returns')}[data-stage=shipped]`);
     await acceptOther();
     await page.waitForURL(`**/orders/${other}*`);
