@@ -154,6 +154,16 @@ describe('decisions', { timeout: 240_000 }, () => {
     assert.match(await page.innerText(b.at('toast')), /somebody else has already decided/);
   });
 
+  test('a refused decision on an application is shown although its row is gone', async () => {
+    const path = `/admin/seller-applications/${ann.id}`;
+    await oscar.put(path, { approved: true });
+    await page.goto(url('/staff?tab=approved'));
+    await page.waitForSelector('[data-applicant]');
+    await oscar.put(path, { approved: false, note: 'Sells fakes' });
+    await page.click('[data-applicant] button:has-text("Revoke")');
+    assert.match(await page.innerText(b.at('toast')), /somebody else has already decided/);
+  });
+
   test('a ban does not promise to end nothing while a shard is down', async () => {
     await page.route('**/api/v1/auctions?*', (route) => route.fulfill({ json: { items: [], missing: [1] } }));
     await page.goto(url(`/staff?tab=users&q=${sora.id}`));

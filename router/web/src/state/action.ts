@@ -1,5 +1,5 @@
 /** Tracks a request that a button or form starts. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Problem } from '../core/types';
 import { reason } from '../i18n';
 import { problemOf } from '../net/api';
@@ -17,7 +17,8 @@ export function useAction(): Action {
   const [pending, setPending] = useState(0);
   const [problem, setProblem] = useState<Problem | undefined>(undefined);
   const isMounted = useRef(true);
-  useEffect(() => () => void (isMounted.current = false), []);
+  // A passive effect's cleanup waits for the next paint, and a refusal can arrive before that.
+  useLayoutEffect(() => () => void (isMounted.current = false), []);
   // A failure must be seen even if its form has closed meanwhile.
   const report = (failure: Problem) => (isMounted.current ? setProblem(failure) : toast(reason(failure.code, failure)));
   const run = (request: () => Promise<unknown>) => {
