@@ -203,9 +203,11 @@ pub(crate) async fn act(
     }
     let is_repeat = operation.is_repeat(&state.commerce).await?;
     let what = note_repeat(what, is_repeat);
-    let entry = state.audit.begin(&user, what, Some(&reason)).await?;
-    entry
-        .finish(state.commerce.call_if(&operation, &precondition).await)
-        .await?;
+    let mut entry = state.audit.begin(&user, what, Some(&reason)).await?;
+    let result = state.commerce.call_if(&operation, &precondition).await;
+    if result.is_ok() && pending_credits::is_waiting(&state.commerce, &operation).await {
+        entry.amend(|what| what.with("outcome", "awaits_approval"));
+    }
+    entry.finish(result).await?;
     Ok(axum::Json(balance::read(&state, &user, seller).await?))
 }

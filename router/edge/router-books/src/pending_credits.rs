@@ -1,7 +1,10 @@
 //! The staff's credits that wait for an approval.
 
 use auction::Id;
-use commerce::{Context, orders::staff::StaffCredits};
+use commerce::{
+    Context,
+    orders::staff::{BalanceChange, ChangeBalance, StaffCredits},
+};
 use router_auth::User;
 use router_core::http::problem::Problem;
 use serde::Serialize;
@@ -22,6 +25,24 @@ pub(crate) struct PendingCredit {
     reason: String,
     /// From when its author may approve it, in Unix milliseconds.
     due_ms: u64,
+}
+
+/// Whether a change that was accepted is a credit that waits. A failed read counts as no.
+pub(crate) async fn is_waiting(cx: &Context, request: &ChangeBalance) -> bool {
+    let requested = match request.change {
+        BalanceChange::Adjust(currency, amount) if amount > 0 => (currency, amount.unsigned_abs()),
+        BalanceChange::DebtPaid(currency, amount) => (currency, amount),
+        _ => return false,
+    };
+    let Ok(Some(stored)) = cx.records.get::<StaffCredits>(&request.seller, "").await else {
+        return false;
+    };
+    stored.value.pending.iter().any(|own| {
+        let credit = &own.credit;
+        credit.by == request.by
+            && credit.reason == request.reason
+            && (credit.currency, credit.amount.get()) == requested
+    })
 }
 
 /// `None` if none is waiting, or the reader is not staff.

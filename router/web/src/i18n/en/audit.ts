@@ -244,6 +244,7 @@ export const audit = {
   'audit.value.none': 'None',
   'audit.value.refund': 'Refund the buyer',
   'audit.value.repeat': 'None: it repeats an earlier request',
+  'audit.value.awaits_approval': 'Waits for an approval',
   'audit.value.no_refund': 'No refund',
   'audit.value.threshold': 'From a threshold',
   'audit.value.always': 'Always',

@@ -243,6 +243,7 @@ export const audit: Record<keyof typeof english, string> = {
   'audit.value.none': '없음',
   'audit.value.refund': '구매자에게 환불',
   'audit.value.repeat': '없음(이전 요청의 재시도)',
+  'audit.value.awaits_approval': '승인 대기',
   'audit.value.no_refund': '환불 없음',
   'audit.value.threshold': '기준 이상일 때',
   'audit.value.always': '항상',

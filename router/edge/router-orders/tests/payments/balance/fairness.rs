@@ -170,6 +170,9 @@ async fn credits_beyond_the_allowance_wait_for_an_approval() {
         balance = change_balance(&site, &otto, money(action, amount)).await.1;
     }
     assert_eq!(site.balance("owed").await, 9_400);
+    let log = router_testkit::staff::audit_log(&site.edge, "kind=action").await;
+    let waiting = log.iter().filter(|entry| entry.ends_with("[outcome: awaits_approval]"));
+    assert_eq!(waiting.count(), 3, "{log:?}");
     assert_eq!(change_balance(&site, &otto, money("debt_paid", 9_400)).await.0, 422);
     assert_eq!(site.get("balance", &site.seller).await.get("pending_credits"), None);
     for (who, action, position, status) in [
