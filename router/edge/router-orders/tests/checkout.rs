@@ -167,7 +167,7 @@ async fn sales_are_paged_and_exported_as_csv() {
         lines.len() == 3 && lines[0].starts_with("\u{feff}order_number,"),
         "{csv}"
     );
-    assert!(lines.iter().all(|line| line.split(',').count() == 32), "{csv}");
+    assert!(lines.iter().all(|line| line.split(',').count() == 34), "{csv}");
     assert!(lines[1].contains(",'=1+1,"), "{csv}");
     let row = "Z,awaiting_payment,달항아리,ann,KRW,1000,3000,4000,김민지,";
     assert!(lines[2].contains(row), "{csv}");
