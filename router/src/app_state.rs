@@ -246,6 +246,12 @@ fn shard_router(options: &Options, ports: &Ports, deadline: Duration) -> ShardRo
     )
 }
 
+fn auction_lists(options: &Arc<Options>, routes: &Arc<ShardRouter>) -> Arc<AuctionLists> {
+    wire!(AuctionLists: options, routes;
+        active_list: Default::default(), closed_pages: Default::default(),
+        page_permits: Semaphore::new(MAX_CONCURRENT_PAGES))
+}
+
 fn api_token_verifier(commerce: &commerce::Context, limits: Arc<RateLimits>) -> ApiTokenVerifier {
     let issued = Box::new(StoredTokens(commerce.records.clone()));
     ApiTokenVerifier::new(issued, Box::new(move |peer| limits.check_api_token(peer)))
@@ -310,10 +316,7 @@ impl Services {
             redis: ports.redis.clone(),
             draining: watch::Sender::new(false),
             submitter: command_submitter(&rooms, &destinations, &commerce),
-            auction_lists: wire!(AuctionLists:
-                options, routes;
-                active_list: Default::default(), closed_pages: Default::default(),
-                page_permits: Semaphore::new(MAX_CONCURRENT_PAGES)),
+            auction_lists: auction_lists(&options, &routes),
             chat: wire!(ChatService from ports(chats): routes, limits, rooms; policy: sellers.clone()),
             options,
             routes,

@@ -13,6 +13,7 @@ const MIGRATION_USERS: &[&str] = &[
     "router/commerce/commerce-orders/src/lib.rs",
     "router/commerce/src/service.rs",
     "router/src/edge.rs",
+    "router/src/held_money.rs",
     "router/src/leftovers.rs",
     "router/src/lib.rs",
 ];

@@ -325,9 +325,12 @@ mod tests {
     use auction::Id;
     use marketplace::account::Accounts;
 
+    fn id(text: &str) -> Id {
+        Id::parse(text).unwrap()
+    }
+
     /// One of each account command, ordered so that most succeed.
     fn operations() -> Vec<AccountOp> {
-        let id = |text: &str| Id::parse(text).unwrap();
         let text = |text: &str| text.to_owned();
         vec![
             AccountOp::Read,
