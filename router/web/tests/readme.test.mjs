@@ -13,6 +13,7 @@ import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
 import * as act from './lib/people.mjs';
 import { DESKTOP, PHONE, screenRecorder } from './lib/screens.mjs';
 
+const hasEnded = ({ result, error }) => result || error;
 const areLive = ({ shows }) => shows.filter((show) => show.has_video).length === 2;
 
 const [, TRY_IT] = /## Try it(.*?)\n## /s.exec(readFileSync(new URL('../../../README.md', import.meta.url), 'utf8'));
@@ -167,7 +168,6 @@ test('a kill is measured after new terms were published, also during a rush', { 
   await eventually('the rush has started', experiment, (latest) => latest && !latest.node);
   await admin('demo/kill/3', { method: 'POST' });
   await eventually('the kill has started', experiment, (latest) => latest.node === 3, EXPERIMENT_MS);
-  const hasEnded = ({ result, error }) => result || error;
   const { result, error } = await eventually('the kill is measured', experiment, hasEnded, EXPERIMENT_MS);
   assert.equal(error, null);
   assert.equal(result.missing, 0);

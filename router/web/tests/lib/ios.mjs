@@ -14,7 +14,8 @@ export function followWebKit({ isLowPower }) {
   const { play, pause } = HTMLMediaElement.prototype;
   const [unlocked, autoplaying, started] = [new WeakSet(), new WeakSet(), new WeakSet()];
   const isPermitted = (video) => !isLowPower || unlocked.has(video);
-  const videos = () => [...document.querySelectorAll('video')];
+  const liveVideos = document.getElementsByTagName('video');
+  const videos = () => [...liveVideos];
   const stop = (video) => {
     started.delete(video);
     pause.call(video);
