@@ -77,6 +77,7 @@ for (const lang of ['ko', 'en']) {
       await page.waitForSelector(`${b.at('room')}[data-phase=live]`);
       await b.awaitCounterAbove(page, 0);
       await look('room-guest');
+      if ((await page.getAttribute(b.at('room'), 'data-bids')) !== '0') assert.equal(await page.locator('.log-panel .empty').count(), 0);
       await b.signIn(page, 'bidder', lang === 'ko' ? 'Haneul' : 'Jonas');
       await page.waitForSelector(`${b.at('bid-now')}[aria-disabled=false]`);
       const amount = Number(await page.getAttribute(b.at('bid-now'), 'data-minor'));
@@ -124,8 +125,7 @@ for (const lang of ['ko', 'en']) {
       await look('console-closed', { fullPage: true });
       await page.click(b.at('again'));
       await page.waitForFunction(() => document.querySelector('#f-title')?.value === '초판본 시집, 1948');
-      // Its reserve stays secret: the seller is asked for one, not sold below it.
-      await page.waitForSelector('#e-reserve');
+      assert.equal(await page.inputValue('#f-reserve'), '30,000');
       assert.deepEqual(who.errors, []);
       await who.context.close();
 

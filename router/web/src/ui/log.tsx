@@ -47,7 +47,7 @@ export function BidLog({ auction, events, me }: { auction: Auction; events: read
   return (
     <section class="log-panel" aria-labelledby="log-title">
       <h2 id="log-title">{t('room.log')}</h2>
-      {rows.length === 0 && <p class="empty small">{t('room.logEmpty')}</p>}
+      {rows.length === 0 && auction.bids === 0 && <p class="empty small">{t('room.logEmpty')}</p>}
       <div class="log" role="log" aria-live="off" aria-labelledby="log-title" tabIndex={rows.length > 0 ? 0 : -1} data-testid="log">
         <ol>
           {rows.map((event, index) => (
