@@ -1,12 +1,13 @@
 /** Places, changes and withdraws the user's pre-bid: a hidden maximum that takes effect when the lot opens. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { fieldMoney } from '../../core/money';
 import { checkPreBid } from '../../core/prebid';
 import { isFarAbove } from '../../core/standing';
 import { increment } from '../../core/terms';
 import type { Auction, Problem } from '../../core/types';
 import { isKey, locale, money, reason, t } from '../../i18n';
+import { problemOf } from '../../net/api';
 import { getPreBid, placePreBid, withdrawPreBid } from '../../net/prebids';
 import { hasAccount, users } from '../../net/session';
 import { useSingleAction } from '../../state/action';
@@ -25,6 +26,10 @@ import '../../styles/roomsheets.css';
 
 /** The user may change the pre-bid on another device. */
 const POLL_MS = 60_000;
+/** After a request whose outcome is unknown. */
+const RECHECK_MS = 5_000;
+
+const mayHaveTakenEffect = ({ code }: Problem): boolean => code === 'unavailable' || code === 'timeout';
 
 interface PreBidProps {
   auction: Auction;
@@ -76,17 +81,19 @@ function inputError(text: string, auction: Auction): string {
 
 function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
   const { id, version, currency, min_next_bid: least, increments } = auction;
-  // An edit of the lot can discard its pre-bids.
+  const [unanswered, setUnanswered] = useState(0);
+  // An edit of the lot can discard its pre-bids, and an unanswered request may have changed this one.
   const {
     data: own,
     setData: setOwn,
     hasFailed,
     reload,
-  } = usePolling(POLL_MS, (signal) => getPreBid(id, signal), [id, version]);
+  } = usePolling(unanswered > 0 ? RECHECK_MS : POLL_MS, (signal) => getPreBid(id, signal), [id, version, unanswered]);
   const [text, setText] = useState('');
   const [isChecked, setChecked] = useState(false);
   const [unconfirmed, setUnconfirmed] = useState<{ amount: number; version: number } | undefined>(undefined);
-  const [sentAmount, setSentAmount] = useState(0);
+  /** `null` for a withdrawal. */
+  const [sentAmount, setSentAmount] = useState<number | null>(null);
   const [hasNewMedia, setHasNewMedia] = useState(false);
   const status = useRef<HTMLDivElement>(null);
   const { isBusy, problem, run } = useSingleAction();
@@ -94,8 +101,8 @@ function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
     run(() =>
       request()
         .catch((caught: unknown) => {
-          // A request that timed out may still have taken effect.
-          reload();
+          if (mayHaveTakenEffect(problemOf(caught))) setUnanswered((count) => count + 1);
+          else reload();
           onRefused?.();
           throw caught;
         })
@@ -125,12 +132,19 @@ function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
   };
   const withdraw = () =>
     send(async () => {
+      setSentAmount(null);
       await withdrawPreBid(id);
       // The button that has the focus is about to disappear.
       status.current?.focus({ preventScroll: true });
       setOwn({ amount: null });
     });
   const held = own?.amount ?? undefined;
+  const hasTakenEffect = Boolean(problem && mayHaveTakenEffect(problem) && own && (held ?? null) === sentAmount);
+  useEffect(() => {
+    if (!hasTakenEffect || isBusy) return;
+    // Finishes the request as a success, which also clears its failure.
+    send(async () => void (typed.ok && typed.minor === sentAmount && edit('')));
+  }, [hasTakenEffect, isBusy]);
   const action = held === undefined ? 'place' : 'change';
   return (
     <>
@@ -160,8 +174,8 @@ function PreBidForm({ auction, onRefused, refreshMedia }: PreBidProps): VNode {
           </GuardedButton>
         </form>
       </Readiness>
-      {(problem || hasNewMedia) && (
-        <ErrorLine text={problem ? refusalText(problem, auction, sentAmount) : t('prebid.refused.stale')} />
+      {(problem || hasNewMedia) && !hasTakenEffect && (
+        <ErrorLine text={problem ? refusalText(problem, auction, sentAmount ?? 0) : t('prebid.refused.stale')} />
       )}
       {unconfirmed && (
         <ConfirmLarge
