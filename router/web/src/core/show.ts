@@ -56,5 +56,12 @@ export function withResult(show: Show, auction: Auction | undefined): Show {
   return { ...show, lots, ...(show.current === auction.id && { current: null }) };
 }
 
+/** Has the form of an account's id, and belongs to nobody. */
+const ERASED_ACCOUNT = `m-${'0'.repeat(32)}`;
+
+/** A user who signs in again after deleting their account has its id, but must not be shown as the winner of its lots. */
+export const withErasedWinner = (lot: Lot, erased: readonly string[]): Lot =>
+  erased.includes(lot.auction) ? { ...lot, winner: ERASED_ACCOUNT } : lot;
+
 export const wonBy = (lots: readonly Lot[], user: string | undefined): Lot[] =>
   lots.filter((lot) => user !== undefined && lot.winner === user);

@@ -4,13 +4,13 @@ import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { Feed } from '../core/feed';
 import { hasLost, type Told } from '../core/order';
 import { href } from '../core/routes';
-import { asLot, wonBy } from '../core/show';
+import { asLot, withErasedWinner, wonBy } from '../core/show';
 import type { Auction } from '../core/types';
 import { t, withStrings } from '../i18n';
 import { navigate } from '../state/navigation';
 import { Room } from '../state/room';
 import { closeSheet, sheetValue } from '../state/sheets';
-import { useWinOrders } from '../state/wins';
+import { erasedWins, useWinOrders } from '../state/wins';
 import { coverOf } from '../ui/cover';
 import { lazy } from '../ui/kit/lazy';
 import { OrderCard } from '../ui/order';
@@ -80,7 +80,7 @@ function Result({ room, auction }: { room: Room; auction: Auction }): VNode {
   const isParty = me === auction.seller || me === auction.leader;
   return (
     <>
-      <Outcome lot={asLot(auction)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
+      <Outcome lot={withErasedWinner(asLot(auction), erasedWins.value)} me={me} isForfeited={me !== undefined && hasLost(order, me)} />
       <LastBid room={room} />
       {auction.cancel_reason && <p class="muted small" data-testid="why">{t('room.cancelledWhy', { why: auction.cancel_reason })}</p>}
       {auction.outcome === 'sold' && <OrderCard auction={auction.id} hat={room.hat} isParty={isParty} winner={auction.leader} onChange={setOrder} />}

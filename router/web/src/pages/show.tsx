@@ -2,12 +2,22 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { href } from '../core/routes';
-import { lastClosed, listedLots, type Lot, type NextShow, type Show, shownNumber, upcoming, wonBy } from '../core/show';
+import {
+  lastClosed,
+  listedLots,
+  type Lot,
+  type NextShow,
+  type Show,
+  shownNumber,
+  upcoming,
+  withErasedWinner,
+  wonBy,
+} from '../core/show';
 import { t, tn, when, withStrings } from '../i18n';
 import { usePaymentSetup } from '../state/payments';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { ShowRoom } from '../state/show';
-import { useWinOrders } from '../state/wins';
+import { erasedWins, useWinOrders } from '../state/wins';
 import { announceNow } from '../ui/announce';
 import { coverOf } from '../ui/cover';
 import { LobbyActions } from '../ui/home/saveshow';
@@ -41,7 +51,9 @@ export default function ShowPage({ id = '' }: { id?: string }): VNode {
   return room.missing.value ? <Missing /> : <RoomLoading room={room} />;
 }
 
-function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
+function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
+  const erased = erasedWins.value;
+  const show = erased.length > 0 ? { ...sent, lots: sent.lots.map((one) => withErasedWinner(one, erased)) } : sent;
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isEnded = show.phase === 'ended';
   const found = useRecordings(room);
@@ -53,7 +65,8 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
   usePaymentSetup();
   const current = listedLots(show).find((one) => one.auction === show.current);
   const wins = wonBy(show.lots, me);
-  useWinOrders(wins, me, show.current);
+  const allWins = wonBy(sent.lots, me);
+  useWinOrders(allWins, me, show.current);
   const hasFailedCharge = wins.some((win) => progressOf(win) === 'failed');
   const keptWins = wins.filter((win) => progressOf(win) !== 'canceled');
   const sheet = useSheet(show, me);
@@ -141,7 +154,7 @@ function ShowView({ room, show }: { room: ShowRoom; show: Show }): VNode {
         !show.rehearsal &&
         me !== show.seller &&
         (auction ?? show).bidder_level !== 'card' && <CardPrompt />}
-      <Celebration key={me} wins={wins} isShowRunning={!isEnded} />
+      <Celebration key={me} wins={allWins} isShowRunning={!isEnded} />
     </RoomLayout>
   );
 }

@@ -5,12 +5,16 @@ import type { OrderPage } from '../core/order';
 import { nextPollMs, paymentProgress } from '../core/payments';
 import { refetcher, type Refetcher } from '../core/refetch';
 import { isRehearsal, type Lot } from '../core/show';
-import { isFinalRefusal } from '../net/api';
+import { isFinalRefusal, problemOf } from '../net/api';
 import { getOrderPage } from '../net/orders';
+import { hasAccount } from '../net/session';
 import { useOnReturn } from './returning';
 
 /** By auction. `null`: the order could not be read. */
 export const winOrders = signal<Readonly<Record<string, OrderPage | null>>>({});
+
+/** The lots that were won under the user's id, but whose orders belong to an account that they have deleted. */
+export const erasedWins = signal<readonly string[]>([]);
 
 /** The open room's orders, by auction. */
 let inRoom = new Map<string, Refetcher>();
@@ -40,7 +44,13 @@ function follow(auction: string): Refetcher {
       isSettled = delayMs === undefined;
       if (!isSettled) timer = window.setTimeout(fetcher.run, delayMs);
     } catch (caught) {
-      if (!stopped.aborted) publish(winOrders.peek()[auction] ?? null);
+      if (stopped.aborted) return;
+      if (problemOf(caught).code === 'not_sold' && hasAccount.peek()) {
+        isSettled = true;
+        erasedWins.value = [...erasedWins.peek(), auction];
+        return;
+      }
+      publish(winOrders.peek()[auction] ?? null);
       if (!isFinalRefusal(caught)) throw caught;
     }
   });
@@ -57,6 +67,7 @@ export function useWinOrders(wins: readonly Lot[], me: string | undefined, curre
       followed.forEach((fetcher) => fetcher.stop());
       followed.clear();
       winOrders.value = {};
+      erasedWins.value = [];
     },
     [me],
   );
