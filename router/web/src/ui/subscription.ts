@@ -26,23 +26,39 @@ export function useSubscription(options: SubscriptionOptions): { isOn: boolean; 
   const { id, known, load, save, signInText, savedText } = options;
   const me = hasAccount.value ? users.bidder.value?.id : undefined;
   const mustLoad = me !== undefined && known === null;
-  const { data: loaded } = usePolling(POLL_MS, mustLoad ? load : undefined, [me, id, mustLoad]);
+  const {
+    data: loaded,
+    setData: setLoaded,
+    reload,
+  } = usePolling(POLL_MS, mustLoad ? load : undefined, [me, id, mustLoad]);
   const isStored = me !== undefined && (known ?? loaded ?? false);
   /** The user's last tap, until the server agrees with it. */
   const [chosen, choose] = useState<boolean | undefined>(undefined);
+  const stored = useRef(isStored);
+  stored.current = isStored;
+  /** The last tap that the server has accepted, until `isStored` agrees with it. */
+  const accepted = useRef<boolean | undefined>(undefined);
   useEffect(() => choose(undefined), [me, id]);
+  useEffect(() => void (accepted.current = undefined), [me, id, isStored]);
   useEffect(() => choose((last) => (last === isStored ? undefined : last)), [isStored]);
   /** Requests are chained, so that quick taps reach the server in order. */
   const requests = useRef<Promise<unknown>>(Promise.resolve());
   const isOn = chosen ?? isStored;
-  const undo = (caught: unknown): void => {
-    choose(isOn === isStored ? undefined : isOn);
-    toast(reason(problemOf(caught).code, problemOf(caught)));
-  };
   const turn = (wanted: boolean): void => {
     choose(wanted);
-    const sent = requests.current.then(() => save(wanted));
-    requests.current = sent.then(() => wanted && savedText && toast(t(savedText)), undo);
+    const confirm = (): void => {
+      accepted.current = wanted === stored.current ? undefined : wanted;
+      if (mustLoad) setLoaded(wanted);
+      if (wanted && savedText) toast(t(savedText));
+    };
+    const undo = (caught: unknown): void => {
+      if (requests.current === request) choose(accepted.current);
+      // Only the response may have been lost.
+      reload();
+      toast(reason(problemOf(caught).code, problemOf(caught)));
+    };
+    const request: Promise<void> = requests.current.then(() => save(wanted)).then(confirm, undo);
+    requests.current = request;
   };
   const signIn = useSignInFor(`${signInText} ${id}`, () => turn(true));
   const toggle = (): void => {

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
 import { isKey, t } from '../../i18n';
-import { type EmailSettings, setEmailPreferences } from '../../net/inbox';
+import { type EmailSettings, getEmailSettings, setEmailPreferences } from '../../net/inbox';
 import { isPushEnabled, enablePush } from '../../net/push';
 import { isOperator } from '../../net/session';
 import { useAction } from '../../state/action';
@@ -23,7 +23,12 @@ export function ChannelTable({ settings, onChange }: TableProps): VNode | null {
   const last = useRef<Promise<unknown>>(Promise.resolve());
   const toggle = (row: Row, channel: Channel): void => {
     const change = { topic: row.topic, [channel]: !row[channel] };
-    const send = async (): Promise<void> => onChange(await setEmailPreferences({ channels: [change] }));
+    const send = (): Promise<void> =>
+      setEmailPreferences({ channels: [change] }).then(onChange, async (caught: unknown) => {
+        // Only the response may have been lost.
+        await getEmailSettings().then(onChange);
+        throw caught;
+      });
     run(() => (last.current = last.current.then(send, send)));
   };
   const known = (settings.channels ?? []).filter(({ topic }) => isKey(`email.topic.${topic}`));

@@ -8,6 +8,7 @@ import { getWallet } from '../../net/payments';
 import { hasAccount } from '../../net/session';
 import { useSingleAction } from '../../state/action';
 import { usePolling } from '../../state/polling';
+import { useOnReturn } from '../../state/returning';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 import { Waiting } from './parts';
@@ -23,7 +24,11 @@ export function CardPayment({
   onChange: (order: OrderPage) => void;
   reload: () => void;
 }): VNode | null {
-  const { data: wallet } = usePolling(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [hasAccount.value]);
+  const { data: wallet, reload: reloadWallet } = usePolling(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [
+    hasAccount.value,
+  ]);
+  // The user may have replaced the card in another tab, and the button names the one that is charged.
+  useOnReturn(reloadWallet);
   const { isBusy, problem, run } = useSingleAction();
   const { charge, amount_due: due } = order;
   if (charge?.status === 'pending') return <Waiting text={t('charge.pending')} />;

@@ -11,6 +11,7 @@ import { useSingleAction } from '../../state/action';
 import { explainOutdated, type Facts } from '../../state/outdated';
 import { usePolling } from '../../state/polling';
 import { usePaymentSetup } from '../../state/payments';
+import { useOnReturn } from '../../state/returning';
 import { CreditCard, Trash, Truck } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
@@ -25,7 +26,8 @@ const factsOf = (wallet: Wallet): Facts => ({ [t('wallet.address')]: addressOf(w
 
 export function WalletPanel(): VNode | null {
   const canSaveCard = usePaymentSetup()?.saves_cards;
-  const { data: wallet, setData: setWallet } = usePolling(POLL_MS, getWallet, []);
+  const { data: wallet, setData: setWallet, reload } = usePolling(POLL_MS, getWallet, []);
+  useOnReturn(reload);
   const [isEditing, setEditing] = useState(false);
   const [removing, setRemoving] = useState<{ item: WalletItem; shown: Wallet } | undefined>(undefined);
   const { isBusy, problem, run } = useSingleAction();
@@ -42,7 +44,7 @@ export function WalletPanel(): VNode | null {
   const remove = (item: WalletItem, shown: Wallet) => {
     setRemoving(undefined);
     const outdated = explainOutdated(shown, () => getWallet().then(apply), factsOf);
-    run(() => (item === 'card' ? removeCard() : removeAddress(shown.etag)).then(apply, outdated));
+    run(() => (item === 'card' ? removeCard() : removeAddress(shown.etag)).then(apply, outdated).finally(reload));
   };
   const row = (item: WalletItem, icon: VNode, value: string | undefined, onEdit: () => void) => (
     <div class="setting" data-testid={`wallet-${item}`} data-saved={value !== undefined}>
