@@ -179,9 +179,7 @@ export function OrderActions({
             {t(`order.action.${action}`)}
           </button>
         ))}
-        {order.available_actions.includes('open_dispute') && (
-          <ProblemButton order={order} hat={hat} onReported={reload} />
-        )}
+        <ProblemButton order={order} hat={hat} onReported={reload} />
         {button('cancel', 'ghost-danger')}
         {button('refund', 'ghost-danger')}
       </div>
@@ -244,11 +242,19 @@ function Instructions({ order }: { order: OrderPage }): VNode {
 }
 
 function PaymentForm({ amount, onReport }: { amount: string; onReport: (note: string) => void }): VNode {
+  // The form disappears once the payment is reported, so a note that is still in it has not been saved.
+  const [hasNote, setHasNote] = useState(false);
   return (
     <form class="stack" onSubmit={(event) => onReport(submitted(event)('note'))}>
+      <span hidden data-unsaved={String(hasNote)} />
       <label class="field">
         {t('order.noteLabel')}
-        <input name="note" maxLength={200} autocomplete="name" />
+        <input
+          name="note"
+          maxLength={200}
+          autocomplete="name"
+          onInput={(event) => setHasNote(event.currentTarget.value !== '')}
+        />
       </label>
       <GuardedButton meaning={amount} type="submit" class="button big" data-action="report_payment">
         {t('order.action.report_payment', { amount })}

@@ -11,6 +11,7 @@ import { reportProblem } from '../../../net/aftersale';
 import type { Hat } from '../../../net/session';
 import { useSingleAction } from '../../../state/action';
 import { navigate } from '../../../state/navigation';
+import { forgetEdits } from '../../../state/unsaved';
 import { Cover } from '../../cover';
 import { Dialog } from '../../kit/dialog';
 import { PhotoPicker, useAttachments } from './photos';
@@ -25,13 +26,16 @@ interface ProblemProps {
   onReported: () => void;
 }
 
+/** An open dialog outlasts the button, because the order may change while the user writes. */
 export function ProblemButton(props: ProblemProps): VNode {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" class="button ghost" data-action="open_dispute" onClick={() => setOpen(true)}>
-        {t('problem.title')}
-      </button>
+      {props.order.available_actions.includes('open_dispute') && (
+        <button type="button" class="button ghost" data-action="open_dispute" onClick={() => setOpen(true)}>
+          {t('problem.title')}
+        </button>
+      )}
       {isOpen && <ProblemDialog {...props} onClose={() => setOpen(false)} />}
     </>
   );
@@ -83,9 +87,11 @@ function ProblemDialog({ order, hat, onReported, onClose }: ProblemProps & { onC
   const submit = (event: Event) => {
     event.preventDefault();
     if (!reason || !first || isReading) return;
+    const form = event.currentTarget as HTMLFormElement;
     run(async () => {
       const further = others.length > 0 && { lots: others.map((lot) => lot.auction) };
       await reportProblem(first, hat, { reason, description, ...further }, photos, key);
+      forgetEdits(form);
       onClose();
       if (first.auction === order.auction) onReported();
       else navigate(orderHref(first, order.role === 'seller'));
@@ -99,6 +105,7 @@ function ProblemDialog({ order, hat, onReported, onClose }: ProblemProps & { onC
     <Dialog title={t('problem.title')} onClose={onClose} testId="problem">
       <p class="muted">{t(lots.length > 1 ? 'problem.introMany' : 'problem.intro', { title: order.title })}</p>
       <form class="stack" onSubmit={submit}>
+        <span hidden data-unsaved={String(description.trim() !== '' || photos.length > 0)} />
         {lots.length > 1 && <ItemChoice lots={lots} currency={order.currency} chosen={chosen} onChange={setChosen} />}
         <fieldset class="plain-list problem-reasons">
           <legend class={lots.length > 1 ? undefined : 'quiet'}>{t('problem.why')}</legend>

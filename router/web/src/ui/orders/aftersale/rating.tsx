@@ -98,6 +98,7 @@ export function RatingPanel({
           write={async (draft, shown) => ({
             rating: await rateOrder(order, hat, draft, shown.rating ? shown.rating.etag : 'none'),
           })}
+          onEdit={() => setChanging(true)}
           onSaved={finish}
         />
       ) : (
@@ -113,10 +114,12 @@ interface RatingFormProps {
   record: Rated;
   load: () => Promise<Rated>;
   write: (draft: ReturnType<typeof toDraft>, shown: Rated) => Promise<Rated>;
+  /** Keeps the form open if a poll finds a rating from another device. */
+  onEdit: () => void;
   onSaved: () => void;
 }
 
-function RatingForm({ record, load, write, onSaved }: RatingFormProps): VNode {
+function RatingForm({ record, load, write, onEdit, onSaved }: RatingFormProps): VNode {
   const editor = useEditor({ record, toDraft, load });
   const { stars, comment } = editor.draft;
   const submit = (event: Event): void => {
@@ -124,7 +127,7 @@ function RatingForm({ record, load, write, onSaved }: RatingFormProps): VNode {
     editor.save((shown) => write({ stars, comment: comment.trim() }, shown), onSaved);
   };
   return (
-    <form class="stack" onSubmit={submit}>
+    <form class="stack" onSubmit={submit} onInput={onEdit}>
       <fieldset class="stars star-input">
         <legend class="quiet">{t('rating.title')}</legend>
         {STARS.map((star) => (

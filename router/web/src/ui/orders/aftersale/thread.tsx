@@ -140,6 +140,8 @@ function Composer({ order, hat, onSent }: { order: OrderPage; hat: Hat; onSent: 
   const label = t(`thread.write.${order.role}`);
   return (
     <form class="composer-form" onSubmit={submit}>
+      {/* Photos count too, and so does a message that is still being sent. */}
+      <span hidden data-unsaved={String(canSend || isReading)} />
       <div class="order-composer">
         <textarea
           name="message"
