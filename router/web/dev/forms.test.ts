@@ -15,7 +15,7 @@ const UNCHECKED_FORMS: Record<string, string> = {
   'ui/admission.tsx': 'sets one bidder’s standing, and sends nothing that it read',
   'ui/bank/account.tsx': DECIDES,
   'ui/bank/download.tsx': READS,
-  'ui/bank/parts.tsx': GUARDED,
+  'ui/bank/parts.tsx': 'reads a transfer again before its result, and the other steps skip or refuse a changed one',
   'ui/books/decisions.tsx': DECIDES,
   'ui/chat.tsx': CREATES,
   'ui/cluster/backups.tsx': READS,

@@ -27,6 +27,14 @@ export const mayBeUnsent = (file: Pick<BankFileSummary, 'status' | 'open' | 'tra
 export const changeCount = (rows: readonly { effect: string }[]): number =>
   rows.filter(({ effect }) => effect !== 'unchanged' && effect !== 'pending').length;
 
+type ImportEffects = readonly { row: number; effect: string }[];
+
+/** Whether an import would now do only what its preview showed. A result may have been recorded meanwhile. */
+export function isAsPreviewed(previewed: ImportEffects, current: ImportEffects): boolean {
+  const effects = new Map(previewed.map(({ row, effect }) => [row, effect]));
+  return current.every(({ row, effect }) => effect === 'unchanged' || effect === effects.get(row));
+}
+
 /** The server detects a file's encoding, so it must get the bytes and not decoded text. */
 export const toBase64 = (bytes: Uint8Array): string =>
   btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));

@@ -24,7 +24,7 @@ export const listBankFiles = (cursor: string | undefined, signal: AbortSignal): 
 /** Requests with the same `key` return the same file. */
 export const exportBankFile = (currency: string, key: string): Promise<BankFile> =>
   ask('post', '/api/v1/admin/bank-files', { body: { currency }, headers: { 'Idempotency-Key': key }, ...AS_STAFF });
-export const getBankFile = (id: string, signal: AbortSignal): Promise<BankFile> =>
+export const getBankFile = (id: string, signal?: AbortSignal): Promise<BankFile> =>
   ask('get', '/api/v1/admin/bank-files/{id}', { at: { id }, signal, ...AS_STAFF });
 export const downloadBankFile = (id: string, extension: string, query: Record<string, string>): Promise<Blob> =>
   download(`/api/v1/admin/bank-files/${id}/transfers.${extension}`, query, 'bidder');

@@ -15,18 +15,21 @@ export function describeChanges(before: Facts, after: Facts): string[] {
   });
 }
 
+/** A refusal whose text lists the differences. `after` is `undefined` if the record is gone. */
+export function outdatedRefusal(before: Facts, after: Facts | undefined): Refused {
+  const changes = after ? describeChanges(before, after) : [];
+  const title = [t(after ? 'ui.outdated' : 'ui.decidedElsewhere'), changes.join(' · ')].join(' ').trim();
+  return new Refused({ code: 'outdated', title, status: 412 });
+}
+
 /**
  * For a decision's `catch`. After a 412 it calls `refresh`, which puts the current record on the page and returns it, or
- * `undefined` if it is gone. It then throws a refusal whose text lists the differences. Other errors pass through.
+ * `undefined` if it is gone. It then throws an `outdatedRefusal`. Other errors pass through.
  */
 export const explainOutdated =
   <R>(shown: R, refresh: () => Promise<R | undefined>, factsOf: (record: R) => Facts) =>
   async (caught: unknown): Promise<never> => {
     if (!isOutdatedWrite(caught)) throw caught;
     const current = await refresh();
-    const changes = current === undefined ? [] : describeChanges(factsOf(shown), factsOf(current));
-    const title = [t(current === undefined ? 'ui.decidedElsewhere' : 'ui.outdated'), changes.join(' · ')]
-      .join(' ')
-      .trim();
-    throw new Refused({ code: 'outdated', title, status: 412 });
+    throw outdatedRefusal(factsOf(shown), current === undefined ? undefined : factsOf(current));
   };

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { changeCount, MAX_UPLOAD_BYTES, mayBeUnsent, refusedAccountField, toBase64 } from '../bank';
+import { changeCount, isAsPreviewed, MAX_UPLOAD_BYTES, mayBeUnsent, refusedAccountField, toBase64 } from '../bank';
 
 it('uploads CP949 bytes unchanged, up to the size limit', () => {
   expect(toBase64(Uint8Array.of(0xc1, 0xa4, 0xbb, 0xf3))).toBe('waS78w==');
@@ -19,4 +19,11 @@ it('finds the field that a refusal names', () => {
   const problem = { code: 'invalid', title: '', status: 422 };
   expect(refusedAccountField({ ...problem, field: 'holder' })).toBe('holder');
   expect(refusedAccountField(problem)).toBeUndefined();
+});
+
+it('applies an import only if each row does what its preview showed, or nothing', () => {
+  const previewed = [{ row: 2, effect: 'failed' }];
+  expect(isAsPreviewed(previewed, previewed)).toBe(true);
+  expect(isAsPreviewed(previewed, [{ row: 2, effect: 'unchanged' }])).toBe(true);
+  expect(isAsPreviewed(previewed, [{ row: 2, effect: 'returned' }])).toBe(false);
 });

@@ -1,20 +1,24 @@
 /** Imports a bank's result file. Nothing is recorded until the operator has seen what each row would do. */
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { type BankFile, type BankImportReport, changeCount } from '../../core/bank';
+import { type BankFile, type BankImportReport, changeCount, isAsPreviewed } from '../../core/bank';
 import { isKey, money, t, tn } from '../../i18n';
 import { importBankResults } from '../../net/bank';
 import { useSingleAction } from '../../state/action';
+import { type Facts, outdatedRefusal } from '../../state/outdated';
 import { FileButton } from '../kit/filebutton';
 import { GuardedButton } from '../kit/guarded';
 import { toast } from '../kit/toast';
-import { BankError, readUpload, StatusBadge } from './parts';
+import { BankError, readUpload, StatusBadge, statusName } from './parts';
 
 interface Preview {
   name: string;
   request: { content: string; match_by_account: boolean };
   report: BankImportReport;
 }
+
+const factsOf = ({ rows }: BankImportReport): Facts =>
+  Object.fromEntries(rows.map(({ row, effect }) => [t('bankFile.row', { row }), statusName(effect)]));
 
 export function ResultImport({ id, onChange }: { id: string; onChange: (file: BankFile) => void }): VNode {
   const [preview, setPreview] = useState<Preview | undefined>(undefined);
@@ -28,8 +32,17 @@ export function ResultImport({ id, onChange }: { id: string; onChange: (file: Ba
     });
   const matchByAccount = ({ name, request }: Preview): void =>
     run(() => check(name, { ...request, match_by_account: true }));
-  const apply = ({ request }: Preview): void =>
+  const apply = ({ name, request, report: shown }: Preview): void =>
     run(async () => {
+      // After a colleague's result, a row that was previewed as a failure would record a return.
+      const report = await importBankResults(id, { ...request, dry_run: true });
+      const hasErrors = report.errors.length > 0;
+      if (hasErrors || !isAsPreviewed(shown.rows, report.rows)) {
+        setPreview({ name, request, report });
+        onChange(report.file);
+        if (hasErrors) return;
+        throw outdatedRefusal(factsOf(shown), factsOf(report));
+      }
       onChange((await importBankResults(id, request)).file);
       setPreview(undefined);
       toast(t('ui.saved'));
@@ -53,7 +66,7 @@ export function ResultImport({ id, onChange }: { id: string; onChange: (file: Ba
           <div class="order-buttons">
             {changes > 0 && (
               <GuardedButton
-                meaning={changes}
+                meaning={preview}
                 class="button"
                 data-verb="apply"
                 aria-disabled={isBusy}

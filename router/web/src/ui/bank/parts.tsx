@@ -23,8 +23,10 @@ export const FILES_PATH = '/staff?tab=payouts';
 export const filePath = (id: string): string => `${FILES_PATH}&file=${id}`;
 
 /** Of a file, a transfer or an imported row. A later release may add states. */
+export const statusName = (status: string): string => nameOf('bankFile.status', status);
+
 export function StatusBadge({ status }: { status: string }): VNode {
-  return <span class={`badge ${TONES[status] ?? ''}`}>{nameOf('bankFile.status', status)}</span>;
+  return <span class={`badge ${TONES[status] ?? ''}`}>{statusName(status)}</span>;
 }
 
 /** Adds the server's own explanation, which names the file or the transfer. */
@@ -74,7 +76,13 @@ export function DecisionDialog({ title, text, onConfirm, onClose, children }: De
           <button type="button" class="button soft" onClick={onClose}>
             {t('ui.close')}
           </button>
-          <GuardedButton meaning={text} type="submit" class="button" data-testid="yes" aria-disabled={isBusy}>
+          <GuardedButton
+            meaning={`${title} ${text}`}
+            type="submit"
+            class="button"
+            data-testid="yes"
+            aria-disabled={isBusy}
+          >
             {t('bankFile.confirm')}
           </GuardedButton>
         </div>

@@ -3,9 +3,10 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import type { BankFile, BankTransfer } from '../../core/bank';
 import { money, t } from '../../i18n';
-import { recordBankResults } from '../../net/bank';
+import { getBankFile, recordBankResults } from '../../net/bank';
 import { isOperator } from '../../net/session';
-import { DecisionDialog, ReasonField, StatusBadge } from './parts';
+import { type Facts, outdatedRefusal } from '../../state/outdated';
+import { DecisionDialog, ReasonField, StatusBadge, statusName } from './parts';
 
 type Mark = 'paid' | 'failed' | 'returned';
 
@@ -19,10 +20,24 @@ const MARKS: Record<string, Mark[]> = { exported: ['paid', 'failed'], paid: ['re
 
 const payee = (transfer: BankTransfer): string => transfer.holder ?? transfer.seller;
 
+const factsOf = ({ status }: BankTransfer): Facts => ({ [t('staff.column.status')]: statusName(status) });
+
 export function TransferList({ file, onChange }: { file: BankFile; onChange: (file: BankFile) => void }): VNode {
   const { id, currency } = file.summary;
   const [asking, setAsking] = useState<Decision | undefined>(undefined);
-  const record = async ({ transfer: { reference }, mark }: Decision, reason: string): Promise<void> => {
+  // The server takes a failure after a payment for a return, and a bank file has no version to send.
+  const refuseIfChanged = async ({ transfer, mark }: Decision): Promise<void> => {
+    const latest = await getBankFile(id);
+    const current = latest.transfers.find(({ reference }) => reference === transfer.reference);
+    if (!current || [transfer.status, mark].includes(current.status)) return;
+    onChange(latest);
+    if (current.status === 'paid')
+      setAsking((open) => (open?.transfer === transfer ? { transfer: current, mark: 'returned' } : open));
+    throw outdatedRefusal(factsOf(transfer), factsOf(current));
+  };
+  const record = async ({ transfer, mark }: Decision, reason: string): Promise<void> => {
+    await refuseIfChanged({ transfer, mark });
+    const { reference } = transfer;
     const outcome = mark === 'paid' ? 'paid' : 'failed';
     onChange(await recordBankResults(id, { results: [{ reference, outcome, reason }] }));
   };
