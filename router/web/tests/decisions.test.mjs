@@ -164,6 +164,33 @@ describe('decisions', { timeout: 240_000 }, () => {
     assert.match(await page.innerText(b.at('toast')), /somebody else has already decided/);
   });
 
+  test('a direct approval shows an application or a decision before it replaces one', async () => {
+    const dan = await signIn('dan');
+    const path = `/admin/seller-applications/${dan.id}`;
+    const isApproved = async () =>
+      (await oscar.get('/admin/seller-applications?status=approved')).items.some(({ user }) => user === dan.id);
+    await page.goto(url(`/staff?tab=users&q=${dan.id}`));
+    await page.waitForSelector(b.at('person'));
+    await oscar.put(path, { approved: false, note: 'Sells fakes' });
+    await page.click('[data-verb=approve-seller]');
+    await page.waitForSelector(`dialog, ${b.at('toast')}`);
+    assert.equal(await isApproved(), false);
+    assert.match(await page.innerText('dialog'), /was declined.*Sells fakes/s);
+    await oscar.put(path, { approved: false, note: 'Stolen goods' });
+    await page.click(b.at('yes'));
+    await page.waitForSelector('dialog:has-text("Stolen goods") :text("Nothing was done")');
+    assert.equal(await isApproved(), false);
+    await page.click(b.at('yes'));
+    await page.waitForSelector(`${b.at('toast')}:has-text("is approved to sell")`);
+    assert.equal(await isApproved(), true);
+
+    const { etag } = await oscar.put(path, { approved: true, note: 'Welcome' });
+    await page.reload();
+    await page.click('[data-verb=approve-seller]');
+    await page.waitForSelector(`${b.at('toast')}:has-text("is approved to sell")`);
+    assert.equal((await oscar.put(path, { approved: true, note: 'Welcome' })).etag, etag);
+  });
+
   test('a ban does not promise to end nothing while a shard is down', async () => {
     await page.route('**/api/v1/auctions?*', (route) => route.fulfill({ json: { items: [], missing: [1] } }));
     await page.goto(url(`/staff?tab=users&q=${sora.id}`));

@@ -62,10 +62,25 @@ export const applyToSell = (message: string, etag: Etag): Promise<SellerApproval
   ask('put', '/api/v1/me/seller-application', { body: { message }, hat: 'seller', ...ifMatch(etag) });
 export const listApplications = (status: ApprovalStatus, cursor?: string): Promise<ApplicationPage> =>
   ask('get', '/api/v1/admin/seller-applications', { query: { status, ...(cursor && { cursor }) }, hat });
+
+/** Pages through the lists, because the API cannot read one user's application. */
+export async function findApplication(id: string): Promise<SellerApplication | undefined> {
+  for (const status of ['pending', 'rejected', 'approved'] as const) {
+    let cursor: string | undefined;
+    do {
+      const { items, next } = await listApplications(status, cursor);
+      const found = items.find(({ user }) => user === id);
+      if (found) return found;
+      cursor = next ?? undefined;
+    } while (cursor);
+  }
+  return undefined;
+}
+
 export const decideApplication = (
   id: string,
   approved: boolean,
   note: string,
-  etag?: Etag,
+  etag: Etag,
 ): Promise<SellerApplication> =>
   ask('put', '/api/v1/admin/seller-applications/{id}', { at: { id }, body: { approved, note }, hat, ...ifMatch(etag) });

@@ -54,6 +54,8 @@ export const staff = {
   'sellers.didApprove': '{name} is approved to sell',
   'sellers.didReject': '{name} isn’t approved to sell',
   'sellers.direct': 'Approve to sell',
+  'sellers.hasApplied': '{name} has applied to sell.',
+  'sellers.wasRejected': '{name} was declined, or their approval was revoked.',
   'payouts.reset': 'Reset payout account',
   'payouts.resetReason': 'Reason for the reset',
   'payouts.resetTitle': 'Reset this payout account?',

@@ -56,6 +56,8 @@ export const staff: Record<keyof typeof english, string> = {
   'sellers.didApprove': '{name} 님을 승인했어요',
   'sellers.didReject': '{name} 님을 승인하지 않았어요',
   'sellers.direct': '판매자로 승인',
+  'sellers.hasApplied': '{name} 님이 판매자 신청을 했어요.',
+  'sellers.wasRejected': '{name} 님은 신청이 거절되었거나 승인이 취소된 상태예요.',
   'payouts.reset': '정산 계좌 초기화',
   'payouts.resetReason': '초기화 사유',
   'payouts.resetTitle': '이 정산 계좌를 초기화할까요?',

@@ -8,7 +8,6 @@ import { nameOf, t, when, withStrings } from '../../i18n';
 import { findHandle, problemOf } from '../../net/api';
 import { updateUser, lookUp } from '../../net/staff';
 import { isModerator, isOperator, oversees, users } from '../../net/session';
-import { decideApplication } from '../../net/site';
 import { searchUsers, searchUsersByPrefix, type UserMatch } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { badgeText } from '../../state/badges';
@@ -27,6 +26,7 @@ import { namedTab } from '../kit/tabs';
 import { toast } from '../kit/toast';
 import { useIssuerName } from '../signin';
 import { Applications } from './applications';
+import { approveSeller } from './approval';
 import { BanForm } from './ban';
 import { BidderPanel } from './bidder';
 import { Exposures, UserExposures } from './exposures';
@@ -219,11 +219,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
     run(() =>
       updateUser(account.id, { blocked }, account.etag).then(showSaved, explainOutdated(account, refresh, factsOf)),
     );
-  const approveSeller = () =>
-    run(async () => {
-      await decideApplication(account.id, true, '');
-      toast(t('sellers.didApprove', { name: account.name }));
-    });
+  const approve = (): void => approveSeller(account, run);
   const isBanned = account.blocked != null;
   return (
     <div
@@ -261,7 +257,7 @@ function AccountPanel({ account, onChange }: { account: Account; onChange: (acco
         <dd>{when(account.since_ms)}</dd>
       </dl>
       <RolesForm key={refreshes} account={account} onSaved={showSaved}>
-        <GuardedButton meaning={account.id} class="button soft" data-verb="approve-seller" onClick={approveSeller}>
+        <GuardedButton meaning={account.id} class="button soft" data-verb="approve-seller" onClick={approve}>
           {t('sellers.direct')}
         </GuardedButton>
       </RolesForm>
