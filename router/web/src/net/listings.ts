@@ -45,7 +45,9 @@ export const listEnded = async (limit: number, signal: AbortSignal, seller: stri
     ({ auction }) => auction as Auction,
   );
 
-export const createAuction = (draft: Draft) => ask('post', '/api/v1/auctions', { body: draft, hat: 'seller' });
+/** A repeat with the same `key` returns the same draft. */
+export const createDraft = (body: Draft, key: string): Promise<Auction> =>
+  ask('post', '/api/v1/auctions', { body, headers: { 'Idempotency-Key': key }, hat: 'seller' });
 
 export type OwnReserve = components['schemas']['OwnReserve'];
 
@@ -60,7 +62,7 @@ export async function getOwnAuction(id: string): Promise<OwnAuction> {
 }
 
 /** Replaces the version that `shown` has. */
-export async function editAuction(shown: OwnAuction, draft: Draft): Promise<OwnAuction> {
+export async function editAuction(shown: Auction, draft: Draft): Promise<OwnAuction> {
   const body = { ...draft, relist_of: shown.relist_of ?? null };
   const at = { id: shown.id };
   const saved = await ask('put', '/api/v1/auctions/{id}', { at, body, hat: 'seller', ...ifMatch(shown.version) });

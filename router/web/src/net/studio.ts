@@ -1,10 +1,8 @@
 /** API calls with which a seller runs shows. */
 import type { BidderLevel } from '../core/bidders';
-import type { Body } from '../core/draft';
 import type { QueuedLot } from '../core/import/submit';
 import type { components } from '../core/openapi';
 import type { Show } from '../core/show';
-import type { Auction } from '../core/types';
 import { ask } from './api';
 import { listAuctions, type OwnReserve } from './listings';
 import { ifMatch } from './precondition';
@@ -23,7 +21,9 @@ export type ShownQueue = Pick<Show, 'id' | 'queue_etag'>;
 
 const hat = 'seller';
 
-export const createShow = (body: ShowDetails): Promise<Show> => ask('post', '/api/v1/shows', { body, hat });
+/** A repeat with the same `key` returns the same show. */
+export const createShow = (body: ShowDetails, key: string): Promise<Show> =>
+  ask('post', '/api/v1/shows', { body, headers: { 'Idempotency-Key': key }, hat });
 export const getOwnShow = (id: string): Promise<Show> => ask('get', '/api/v1/shows/{id}', { at: { id }, hat });
 export const editShow = ({ id, etag }: Show, body: ShowDetails): Promise<Show> =>
   ask('put', '/api/v1/shows/{id}', { at: { id }, body, hat, ...ifMatch(etag) });
@@ -54,9 +54,6 @@ export const addLot = (id: string, auction: string): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lots', { at: { id }, body: { auction }, hat });
 export const addLots = (id: string, lots: QueuedLot[]): Promise<Show> =>
   ask('post', '/api/v1/shows/{id}/lot-batches', { at: { id }, body: { lots }, hat });
-/** A repeat with the same `key` returns the same draft. */
-export const createDraft = (body: Body & { rehearsal?: string }, key: string): Promise<Auction> =>
-  ask('post', '/api/v1/auctions', { body, headers: { 'Idempotency-Key': key }, hat });
 export const removeLot = (id: string, lot: string): Promise<Show> =>
   ask('delete', '/api/v1/shows/{id}/lots/{lot}', { at: { id, lot }, hat });
 /** Removes all of these lots, or none. They become drafts, unless those are deleted too. */

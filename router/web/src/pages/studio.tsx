@@ -4,11 +4,12 @@ import { useEffect, useState } from 'preact/hooks';
 import { type Body, formOf } from '../core/draft';
 import { href } from '../core/routes';
 import { t, withStrings } from '../i18n';
-import { createAuction } from '../net/listings';
+import { createDraft, editAuction } from '../net/listings';
 import { users } from '../net/session';
 import { again } from '../state/again';
 import { site } from '../state/branding';
 import { useTitle } from '../state/chrome';
+import { Creation } from '../state/creation';
 import { rememberCurrency } from '../state/currency';
 import { useListingDraft } from '../state/listing';
 import { navigate, query } from '../state/navigation';
@@ -47,9 +48,10 @@ function NewListing(): VNode {
     document.querySelector<HTMLElement>('main h1')?.focus({ preventScroll: true });
   }, []);
   const draft = useListingDraft(original?.id ?? 'new', DEFAULT_DURATION_MS, original && formOf(original));
+  const [creation] = useState(() => new Creation(createDraft, editAuction));
   const create = async (body: Body) => {
     const files = original && draft.files.length === 0 ? await photosOfLot(original.id) : draft.files;
-    const { id } = await createAuction({ ...body, ...(original && { relist_of: original.id }) });
+    const { id } = await creation.submit({ ...body, ...(original && { relist_of: original.id }) });
     rememberCurrency(body.currency);
     void startUploads(id, files);
     draft.reset();

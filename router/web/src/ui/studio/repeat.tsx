@@ -1,6 +1,5 @@
 /** The field of a show's form that repeats it weekly, and the time zone that is sent with its start. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import type { Show } from '../../core/show';
 import { t } from '../../i18n';
 import { problemOf } from '../../net/api';
@@ -14,27 +13,36 @@ interface Repeat {
   details: Pick<ShowDetails, 'time_zone' | 'repeats_weekly'>;
 }
 
+interface RepeatOptions {
+  hasStart: boolean;
+  isNewStart: boolean;
+  /** `undefined` while the seller leaves the stored setting alone. */
+  chosen: boolean | undefined;
+  onChoose: (chosen: boolean | undefined) => void;
+}
+
 /** A show keeps its time zone when its seller edits it while traveling, and one without gets it only with a new schedule. */
-export function useRepeat(show: Show | undefined, hasStart: boolean, isNewStart: boolean): Repeat {
+export function useRepeat(show: Show | undefined, { hasStart, isNewStart, chosen, onChoose }: RepeatOptions): Repeat {
   const load =
     show?.phase === 'upcoming' && !show.rehearsal
       ? (signal: AbortSignal) => getShowSchedule(show.id, signal)
       : undefined;
   const { data: stored } = usePolling(POLL_MS, load, [show?.id, show?.phase]);
-  const [chosen, choose] = useState<boolean | undefined>(undefined);
   if (!hasStart || (show && !stored)) return { field: null, details: {} };
   const zone = stored?.time_zone ?? new Intl.DateTimeFormat().resolvedOptions().timeZone;
-  const isOn = chosen ?? stored?.repeats_weekly ?? false;
+  const wasOn = stored?.repeats_weekly ?? false;
+  const isOn = chosen ?? wasOn;
+  const toggle = () => onChoose(isOn === wasOn ? !isOn : undefined);
   const field = (
     <div>
       <label class="check">
-        <input type="checkbox" data-testid="repeat-weekly" checked={isOn} onChange={() => choose(!isOn)} />
+        <input type="checkbox" data-testid="repeat-weekly" checked={isOn} onChange={toggle} />
         {t('studio.show.repeat')}
       </label>
       {isOn && <p class="hint">{t('studio.show.repeatHint', { zone })}</p>}
     </div>
   );
-  if (chosen !== undefined) return { field, details: { time_zone: zone, repeats_weekly: chosen } };
+  if (chosen !== undefined || !show) return { field, details: { time_zone: zone, repeats_weekly: isOn } };
   return { field, details: isNewStart ? { time_zone: zone } : {} };
 }
 

@@ -8,6 +8,7 @@ import { t, when } from '../../i18n';
 import { isOperator } from '../../net/session';
 import { createShow, editShow, getOwnShow, type ShowDetails } from '../../net/studio';
 import { type Category, categoryName, useCategories } from '../../state/catalog';
+import { Creation } from '../../state/creation';
 import { useEditor } from '../../state/editor';
 import { useOwnIdentity } from '../../state/sellersetup';
 import type { FieldLabels } from '../kit/conflict';
@@ -26,6 +27,8 @@ interface ShowDraft {
   category: string;
   startAt: string;
   level: BidderLevel | undefined;
+  /** Only the seller's change, because the stored setting is not part of a `Show`. */
+  repeats: boolean | undefined;
 }
 
 const draftOf = (show: Show | undefined): ShowDraft => ({
@@ -34,6 +37,7 @@ const draftOf = (show: Show | undefined): ShowDraft => ({
   category: show?.category ?? '',
   startAt: localDateTime(show?.start_at_ms),
   level: show?.bidder_level ?? undefined,
+  repeats: undefined,
 });
 
 /** A field that was left alone keeps its exact value: the form drops surrounding spaces, and the start's seconds. */
@@ -53,6 +57,7 @@ const labels = (categories: Category[]): FieldLabels<ShowDraft> => ({
   description: t('studio.field.description'),
   category: [t('prepare.category'), (id) => categories.filter((one) => one.id === id).map(categoryName)[0] ?? id],
   startAt: [t('studio.scheduleAt'), (startAt) => startAt && when(new Date(startAt).getTime())],
+  repeats: t('studio.show.repeat'),
   level: [t('level.label'), (level) => (level ? t(`level.${level}`) : '')],
 });
 
@@ -72,10 +77,16 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
   // Editing a show that has no level must not give it one.
   const keepsNoLevel = show !== undefined && chosen === undefined;
   const choice = levelChoice(offered, keepsNoLevel ? offered[0] : chosen);
+  const [creation] = useState(() => new Creation(createShow, editShow));
   const [wasSubmitted, setWasSubmitted] = useState(false);
   const isLocked = useOwnIdentity().data?.standing === 'suspended' && !isOperator.value;
   const isNewStart = startAt !== draftOf(editor.shown).startAt;
-  const repeat = useRepeat(show, startAt !== '', isNewStart);
+  const repeat = useRepeat(show, {
+    hasStart: startAt !== '',
+    isNewStart,
+    chosen: editor.draft.repeats,
+    onChoose: (repeats) => editor.change({ repeats }),
+  });
   const lacksTitle = title.trim() === '';
   const isPast = isNewStart && new Date(startAt).getTime() < Date.now();
   const submit = (event: Event) => {
@@ -85,7 +96,7 @@ export function ShowEditor({ show, hasCover = false, onSaved, onClose }: ShowEdi
     const level = !keepsNoLevel && choice.level && { bidder_level: choice.level };
     const write = (shown: Show | undefined) =>
       saveWithZone({ ...detailsOf(editor.draft, shown), ...repeat.details, ...level }, (body) =>
-        shown ? editShow(shown, body) : createShow(body),
+        shown ? editShow(shown, body) : creation.submit(body),
       );
     editor.save(write, (saved) => {
       if (saved) onSaved(saved);
