@@ -98,6 +98,25 @@ async function edit(page, title) {
 
 const closed = (page) => page.waitForSelector('dialog', { state: 'detached' });
 
+/** Lets the server carry out every POST to `pattern` and drops the response, until the page shows the failure. */
+async function loseResponses(page, pattern, submit) {
+  await page.route(pattern, async (route) => {
+    if (route.request().method() !== 'POST') return route.fallback();
+    await route.fetch();
+    return route.abort();
+  });
+  await submit();
+  await page.waitForSelector('.field-error:has-text("can’t connect")');
+  await page.unroute(pattern);
+}
+
+/** Tries to close the open dialog, and keeps it open. */
+async function assertClosingAsks(page) {
+  await page.click('.dialog-head button');
+  assert.equal(await page.locator(QUESTION).count(), 1, 'closing asks');
+  await page.click(b.at('no'));
+}
+
 test('a full lot keeps its fields through an edit, a bulk edit, a duplicate and a move', OPTIONS, async () => {
   const { seller, page, show, call, lots, queue, read } = await openShow({ width: 375 });
   const { id: earlier } = await call('POST', '/auctions', PLAIN_LOT);
@@ -360,6 +379,136 @@ test('a new lot’s form closes without a question, and keeps its draft', OPTION
   await page.fill('#f-run-start', '4000');
   await page.keyboard.press('Escape');
   await closed(page);
+});
+
+test('a show whose creation had no response is created once, with the corrections since', OPTIONS, async () => {
+  const { page, call } = await openShow();
+  await page.click('.prepare-head a[href="/studio"]');
+  await page.click(b.at('new-show'));
+  await page.fill('#f-show-title', 'Saturdy');
+  await page.fill('#f-show-start', new Date(Date.now() + 2 * 86_400_000).toISOString().slice(0, 16));
+  await page.check(b.at('repeat-weekly'));
+  await loseResponses(page, '**/api/v1/shows', () => page.press('#f-show-title', 'Enter'));
+  await page.fill('#f-show-title', 'Saturday');
+  await page.uncheck(b.at('repeat-weekly'));
+  await page.press('#f-show-title', 'Enter');
+  await page.waitForSelector(b.at('prepare'));
+  const { items } = await call('GET', '/shows');
+  assert.deepEqual(items.map(({ title }) => title).toSorted(), ['Friday', 'Saturday']);
+  const { id } = items.find(({ title }) => title === 'Saturday');
+  assert.equal((await call('GET', `/shows/${id}/schedule`)).repeats_weekly, false);
+});
+
+test('a listing whose creation had no response is created once, with the corrections since', OPTIONS, async () => {
+  const { page, show, call, read } = await openShow();
+  await page.click('.prepare-head a[href="/studio"]');
+  await page.click(b.at('new-listing'));
+  await page.fill('#f-title', 'Cup');
+  await page.selectOption('#f-currency', 'KRW');
+  await loseResponses(page, '**/api/v1/auctions', () => page.click(SAVE));
+  await page.fill('#f-reserve', '90000');
+  await page.click(SAVE);
+  await page.waitForSelector(b.at('console'));
+  const { seller } = await call('GET', `/shows/${show}`);
+  const { items } = await call('GET', `/auctions?state=draft&seller=${seller}`);
+  assert.equal(items.length, 1);
+  assert.deepEqual(await read(items[0].id, ['title', 'reserve']), { title: 'Cup', reserve: 90_000 });
+});
+
+test('an import whose batch had no response can only be resumed', OPTIONS, async () => {
+  const { page, lots } = await openShow();
+  await page.setInputFiles(b.at('import-file'), csv('Title,Starting bid\nJar,₩5000\nCup,₩6000'));
+  await confirmImport(page);
+  await loseResponses(page, '**/lot-batches', () => page.click(b.at('import-submit')));
+  assert.ok(await page.isDisabled('[data-line="2"] [name=title]'), 'a correction would add every row again');
+  await page.click(b.at('import-submit'));
+  await closed(page);
+  assert.equal((await lots()).length, 2);
+});
+
+test('closing asks after only the weekly repeat was changed', OPTIONS, async () => {
+  const { page, show, call } = await openShow();
+  await call('PUT', `/shows/${show}`, { title: 'Saturday', start_at_ms: Date.now() + 86_400_000 });
+  await page.waitForSelector('h1:text-is("Saturday")');
+  await page.click(b.at('edit-show'));
+  await page.check(b.at('repeat-weekly'));
+  await assertClosingAsks(page);
+  await page.uncheck(b.at('repeat-weekly'));
+  await page.keyboard.press('Escape');
+  await closed(page);
+
+  await page.click(b.at('edit-show'));
+  await page.check(b.at('repeat-weekly'));
+  await page.press('#f-show-title', 'Enter');
+  await closed(page);
+  assert.equal((await call('GET', `/shows/${show}/schedule`)).repeats_weekly, true);
+});
+
+test('closing asks after only a row of an import was left out', OPTIONS, async () => {
+  const { page } = await openShow();
+  await page.setInputFiles(b.at('import-file'), csv('Title,Starting bid\nJar,₩5000\nCup,₩6000'));
+  await page.uncheck('[data-line="3"] [type=checkbox]');
+  await assertClosingAsks(page);
+});
+
+test('closing asks about what was typed after a discard that left the editor open', OPTIONS, async () => {
+  const { page, queue, asBidder } = await openShow();
+  const id = await queue(PLAIN_LOT);
+  const mina = await asBidder();
+  await mina('PUT', `/auctions/${id}/pre-bid`, { amount: 7_000 });
+  await edit(page, 'Cup');
+  await page.fill('#f-title', 'Mug');
+  await page.click('[data-action=remove]');
+  await page.click(`${QUESTION}:has-text("Discard your changes") ${b.at('yes')}`);
+  await page.click(`${QUESTION}:has-text("pre-bid") ${b.at('no')}`);
+  await page.fill('#f-description', 'A chip on the rim');
+  await assertClosingAsks(page);
+});
+
+test('a word that is typed while another is being blocked stays in its field', OPTIONS, async () => {
+  const { page } = await openShow();
+  await page.click('.prepare-head a[href="/studio"]');
+  await page.click(b.at('open-moderation'));
+  await page.fill('#words-value', 'spam');
+  const typed = Promise.withResolvers();
+  await page.route('**/sellers/*/moderation', (route) => typed.promise.then(() => route.fallback()));
+  await page.press('#words-value', 'Enter');
+  await page.fill('#words-value', 'scam');
+  typed.resolve();
+  await page.waitForSelector('[data-list=words] .chip[aria-disabled=false]:has-text("spam")');
+  assert.equal(await page.inputValue('#words-value'), 'scam');
+});
+
+test('an approved bidder’s field follows their limit, and Update keeps it', OPTIONS, async () => {
+  const { page, call, asBidder } = await openShow();
+  const { id } = await call('POST', '/auctions', { ...PLAIN_LOT, approval: true });
+  await call('POST', `/auctions/${id}/schedule`, { start_at_ms: Date.now() + 3_600_000 });
+  const mina = await asBidder();
+  const [{ who }] = (await mina('POST', `/auctions/${id}/bidders`, {})).items;
+  await page.goto(new URL(`/studio/${id}`, page.url()).href);
+  await page.fill(`#limit-${who}`, '6000');
+  await page.click('[data-standing=asked] [type=submit]');
+  await page.waitForSelector('[data-standing=admitted]:has-text("₩6,000")');
+  await call('PUT', `/auctions/${id}/bidders/${who}`, { status: 'admitted', up_to: 7_000 });
+  await page.waitForSelector('[data-standing=admitted]:has-text("₩7,000")');
+  assert.equal(await page.inputValue(`#limit-${who}`), '7000');
+  const saved = page.waitForResponse(`**/bidders/${who}`);
+  await page.click('[data-standing=admitted] [type=submit]');
+  assert.equal((await (await saved).json()).items[0].up_to, 7_000);
+});
+
+test('the queue shows a reserve that another tab has changed', OPTIONS, async () => {
+  const { page, call, queue } = await openShow();
+  const id = await queue({ ...PLAIN_LOT, reserve: 9_000 });
+  await page.clock.install();
+  await page.reload();
+  await page.waitForSelector(`${b.at('own-reserve')}:has-text("₩9,000")`);
+  // The paused clock never reaches the next poll.
+  await page.clock.pauseAt(Date.now() + 2_000);
+  await call('PUT', `/auctions/${id}`, { ...PLAIN_LOT, reserve: 15_000, version: 1 });
+  await page.evaluate(() => dispatchEvent(new Event('focus')));
+  await page.clock.runFor(100);
+  await page.waitForSelector(`${b.at('own-reserve')}:has-text("₩15,000")`);
 });
 
 test('the lot editor keeps its text when a tablet turns, and when the lot starts elsewhere', OPTIONS, async () => {

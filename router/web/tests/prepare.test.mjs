@@ -48,6 +48,7 @@ test('a hundred lots are imported after a row is corrected in the preview', OPTI
   await page.uncheck('[data-line="3"] [type=checkbox]');
   assert.equal(await page.textContent(b.at('import-status')), 'Starting bids: ₩12,000 – ₩35,000');
   await page.keyboard.press('Escape');
+  await page.click(b.at('yes'));
   await page.waitForSelector('dialog', { state: 'detached' });
 
   const rows = Array.from({ length: 100 }, (_, index) => `찻잔 ${index + 1};${index === 6 ? '문의' : '1.2만'}`);

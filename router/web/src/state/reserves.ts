@@ -7,7 +7,7 @@ import { type PolledValue, usePolling } from './polling';
 
 const POLL_MS = 30_000;
 
-/** By lot. It also reloads when a lot is added or closes. */
+/** By lot. It also reloads when a lot is added or closes, and on a return from another tab, which may have edited one. */
 export function useReserves({ id, lots }: Show): PolledValue<Record<string, OwnReserve>> {
   const polled = usePolling(POLL_MS, (signal) => listReserves(id, signal), [id]);
   const progress = `${lots.length} ${lots.filter(({ outcome }) => outcome === 'unsold').length}`;
@@ -16,5 +16,9 @@ export function useReserves({ id, lots }: Show): PolledValue<Record<string, OwnR
     if (loaded.current !== progress) polled.reload();
     loaded.current = progress;
   }, [progress]);
+  useEffect(() => {
+    addEventListener('focus', polled.reload);
+    return () => removeEventListener('focus', polled.reload);
+  }, [id]);
   return polled;
 }

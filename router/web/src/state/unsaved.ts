@@ -15,6 +15,8 @@ interface Edit {
 }
 
 const edits = new Map<Field, Edit>();
+/** The `data-unsaved` elements whose input the user has agreed to lose, until they enter more. */
+const discarded = new Set<Element>();
 
 const valueOf = (field: Field): string => String(field.type === 'checkbox' ? field.checked : field.value);
 
@@ -32,6 +34,7 @@ function remember(field: Field | null, original?: string): void {
 
 function onEdit({ type, target }: Event): void {
   const field = target as Field;
+  if (type === 'input') discarded.clear();
   if (type === 'beforeinput') remember(field, field.value);
   // Outside a form, a checkbox, menu or slider takes effect at once.
   else if (type === 'input')
@@ -62,11 +65,11 @@ const isExempt = (field: Field): boolean =>
 
 /** Whether `scope` holds input that is worth a question before it is left. */
 export const hasUnsavedForm = (scope: Element = document.body): boolean =>
-  scope.querySelector('[data-unsaved=true]') !== null ||
+  [...scope.querySelectorAll('[data-unsaved=true]')].some((marker) => !discarded.has(marker)) ||
   [...edits].some(([field, edit]) => scope.contains(field) && !isExempt(field) && !isSaved(field, edit));
 
 /** Call it when the user has agreed to lose the input, so that closing a sheet does not ask again as it goes Back. */
 export function forgetEdits(scope: Element): void {
   for (const field of edits.keys()) if (scope.contains(field)) edits.delete(field);
-  for (const marker of scope.querySelectorAll('[data-unsaved]')) marker.setAttribute('data-unsaved', 'false');
+  for (const marker of scope.querySelectorAll('[data-unsaved]')) discarded.add(marker);
 }

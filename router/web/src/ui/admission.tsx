@@ -1,7 +1,7 @@
 /** Who may bid, on both sides: a bidder asks to be let in, and a seller answers. It is in no event: the seller polls, and the edge tells each bidder. */
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { parseMoney } from '../core/money';
+import { parseMoney, plainMoney } from '../core/money';
 import { refetcher } from '../core/refetch';
 import type { Auction, Bidder, Problem } from '../core/types';
 import { money, reason, t } from '../i18n';
@@ -77,7 +77,7 @@ export function Bidders({ auction, seller }: { auction: BidderScope; seller?: st
   const ids = bidders?.map(({ who }) => who) ?? [];
   useEffect(() => void findNames(ids, listNames), [ids.join()]);
   if (!auction.approval && (bidders?.length ?? 0) === 0) return null;
-  const say = (who: string, standing: Standing) => {
+  const say = (who: string, standing: Standing, onSaved?: () => void) => {
     setProblem(undefined);
     const carryOver = async () => {
       const status = 'status' in standing ? standing.status : undefined;
@@ -86,7 +86,7 @@ export function Bidders({ auction, seller }: { auction: BidderScope; seller?: st
       const { changeInAllRooms } = await import('./carryover');
       await changeInAllRooms(seller, { list: 'barred', value: who, listed: status === 'barred' }, 'seller');
     };
-    letIn(auction.id, who, standing).then(setBidders).then(carryOver).catch((caught) => setProblem(problemOf(caught)));
+    letIn(auction.id, who, standing).then(setBidders).then(onSaved).then(carryOver).catch((caught) => setProblem(problemOf(caught)));
   };
   return (
     <section class="bidders" data-testid="bidders">
@@ -98,25 +98,28 @@ export function Bidders({ auction, seller }: { auction: BidderScope; seller?: st
   );
 }
 
-function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; say: (who: string, standing: Standing) => void }) {
-  const [text, setText] = useState('');
+function Row({ bidder, auction, say }: { bidder: Bidder; auction: BidderScope; say: (who: string, standing: Standing, onSaved?: () => void) => void }) {
+  const [typed, setTyped] = useState<string | undefined>(undefined);
   const [bad, setBad] = useState(false);
   const { who, status: standing, up_to: upTo } = bidder;
+  // An empty field removes the limit, so it shows the stored one until the seller types.
+  const text = typed ?? (upTo == null ? '' : plainMoney(upTo, auction.currency));
   const name = personName(who, undefined);
   const over = auction.phase === 'closed';
   const admit = (event: Event) => {
     event.preventDefault();
     const limit = text.trim() === '' ? undefined : parseMoney(text, auction.currency);
     setBad(limit?.ok === false);
-    if (limit === undefined || limit.ok) say(who, { status: 'admitted', ...(limit?.ok && { up_to: limit.minor }) });
+    const forgetSent = () => setTyped((current) => (current === text ? undefined : current));
+    if (limit === undefined || limit.ok) say(who, { status: 'admitted', ...(limit?.ok && { up_to: limit.minor }) }, forgetSent);
   };
   return (
     <li data-who={who} data-standing={standing}>
       <p><strong>{name}</strong> <span class="faint">{t(`admission.is.${standing}`)}{upTo != null && ` · ${t('admission.upTo', { amount: money(upTo, auction.currency) })}`}</span></p>
       {!over && standing !== 'barred' && (
-        <form class="row" onSubmit={admit}>
+        <form class="row" data-unsaved={String(typed !== undefined)} onSubmit={admit}>
           <label class="quiet" for={`limit-${who}`}>{t('admission.limitOf', { name })}</label>
-          <input id={`limit-${who}`} class="money" inputMode="decimal" autocomplete="off" placeholder={t('admission.limit')} value={text} aria-invalid={bad} onInput={(e) => setText(e.currentTarget.value)} />
+          <input id={`limit-${who}`} class="money" inputMode="decimal" autocomplete="off" placeholder={t('admission.limit')} value={text} aria-invalid={bad} onInput={(e) => setTyped(e.currentTarget.value)} />
           <GuardedButton meaning={standing} type="submit" class="button small">{t(standing === 'asked' ? 'admission.let' : 'admission.change')}</GuardedButton>
           <GuardedButton meaning={standing} class="button small ghost-danger" onClick={() => say(who, { status: 'barred' })}>{t('admission.bar')}</GuardedButton>
         </form>

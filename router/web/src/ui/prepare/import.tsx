@@ -19,6 +19,7 @@ import { problemOf } from '../../net/api';
 import { type Action, useSingleAction } from '../../state/action';
 import { useLotAdder } from '../../state/addlots';
 import { useCurrencies } from '../../state/catalog';
+import { isOutcomeUnknown } from '../../state/creation';
 import { defaultCurrency } from '../../state/currency';
 import { rememberImport } from '../../state/lastimport';
 import { usePaymentSetup } from '../../state/payments';
@@ -227,7 +228,12 @@ function Preview({
   );
   const count = items.reduce((sum, { quantity }) => sum + quantity, 0);
   const invalid = entries.filter(hasErrors).length;
-  const hasStarted = action.isBusy || added > 0;
+  // A batch without a response may be in the show, and a changed preview would add its rows again.
+  const mayHaveAdded = sent.size > 0 && action.problem !== undefined && isOutcomeUnknown(action.problem);
+  const hasStarted = action.isBusy || added > 0 || mayHaveAdded;
+  // A corrected row's field can be filtered out of the page.
+  const isEdited =
+    Object.keys(edits).length > 0 || (rows ?? []).some(({ line, isLeftOut }) => included[line] === Boolean(isLeftOut));
   const submit = (): void =>
     action.run(async () => {
       const { count: addedLots, refusals } = await add(items);
@@ -244,6 +250,7 @@ function Preview({
     setEdits((all) => ({ ...all, [line]: { ...all[line], [column]: text } }));
   return (
     <>
+      <span hidden data-unsaved={String(isEdited)} />
       <fieldset class="stack" disabled={hasStarted}>
         {rows && header?.(items)}
         {children}

@@ -50,7 +50,8 @@ export function ListEditor(props: ListEditorProps): VNode {
       setIsUnknown(value === undefined);
       if (value === undefined) return;
       await onChange(value, true);
-      setText('');
+      // The next entry may have been typed meanwhile.
+      setText((current) => (current === text ? '' : current));
     });
   };
   const chip = (value: string, adds: boolean): VNode => {
@@ -68,6 +69,7 @@ export function ListEditor(props: ListEditorProps): VNode {
   const error = isUnknown ? 'moderators.unknown' : refusal;
   return (
     <form class="field" onSubmit={submit}>
+      <span hidden data-unsaved={String(text.trim() !== '')} />
       <label for={inputId}>{label}</label>
       <div class="row">
         <input
