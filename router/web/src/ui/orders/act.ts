@@ -63,10 +63,11 @@ export async function actOnShownLots(
 ): Promise<OrderPage> {
   const { lots } = request;
   const other = lots.find((auction) => auction !== shown.auction);
-  if (other === undefined) return actOnShown(shown, request, options);
+  // A withdrawal's refund also depends on which of the other lots are kept.
+  if (other === undefined && request.action !== 'withdraw') return actOnShown(shown, request, options);
   const read = (auction: string) => getOrderPage(auction, options.session, { offer: shown.offer });
   // The version is read first, so that it is no newer than what is compared.
-  const target = lots.includes(shown.auction) ? shown : await read(other);
+  const target = other === undefined || lots.includes(shown.auction) ? shown : await read(other);
   const current = await read(shown.auction);
   const facts = (order: OrderPage) => factsOfLots(order, lots);
   if (isSame(facts(shown), facts(current)))
