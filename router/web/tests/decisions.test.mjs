@@ -191,6 +191,40 @@ describe('decisions', { timeout: 240_000 }, () => {
     assert.equal((await oscar.put(path, { approved: true, note: 'Welcome' })).etag, etag);
   });
 
+  test('a slow ban does not replace the account that was opened next', async () => {
+    const [first, second] = await Promise.all(['kai', 'lea'].map(signIn));
+    const released = Promise.withResolvers();
+    await page.goto(url(`/staff?tab=users&q=${first.id}`));
+    await page.getByLabel('Reason for the ban').fill('Sells fakes');
+    await page.route(`**/admin/users/${first.id}`, (route) => released.promise.then(() => route.continue()));
+    await page.click('[data-verb=ban]');
+    await page.click(b.at('yes'));
+    await page.fill('#staff-who', second.id);
+    await page.press('#staff-who', 'Enter');
+    const next = `[data-person="${second.id}"]`;
+    await page.waitForSelector(`${next}, dialog`);
+    if (await page.isVisible('dialog')) await page.click(b.at('yes'));
+    await page.fill(`${next} [name=blocked]`, 'Threats');
+    released.resolve();
+    await page.waitForSelector(b.at('toast'));
+    assert.equal(await page.getAttribute(b.at('person'), 'data-person'), second.id);
+    assert.equal(await page.inputValue('[name=blocked]'), 'Threats');
+  });
+
+  test('a document is shown as published although it cannot be read back', async () => {
+    const panel = b.at('document-privacy');
+    await page.goto(url('/staff?tab=site&section=documents'));
+    await page.fill('#privacy-en', 'We keep nothing.');
+    await page.route('**/api/v1/site/documents/privacy*', (route) => route.fulfill({ status: 500, json: {} }));
+    await page.click(`${panel} [type=submit]`);
+    await page.waitForSelector(`${b.at('toast')}, ${panel} .field-error`);
+    assert.equal(await page.locator(`${panel} .field-error`).count(), 0);
+    await page.unrouteAll();
+    await page.click(`${panel} .ghost-danger`);
+    await page.click(b.at('yes'));
+    await page.waitForSelector(`${panel} .badge`);
+  });
+
   test('a ban does not promise to end nothing while a shard is down', async () => {
     await page.route('**/api/v1/auctions?*', (route) => route.fulfill({ json: { items: [], missing: [1] } }));
     await page.goto(url(`/staff?tab=users&q=${sora.id}`));

@@ -68,7 +68,10 @@ function DocumentForm({ name, loaded }: { name: DocumentName; loaded: Published 
     editor.save(
       async ({ etag }) => {
         applySite(await publishDocument(name, draft, etag));
-        return getDocument(name, versionOf(name));
+        const published = versionOf(name);
+        // It is published even if this read fails. The old tag then makes the next save read it again.
+        const unread = { en: draft.en, ko: draft.ko, ...(etag && { etag }), ...(published && { version: published }) };
+        return getDocument(name, published).catch(() => unread);
       },
       () => toast(t('siteadmin.document.published')),
     );

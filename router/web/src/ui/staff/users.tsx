@@ -92,6 +92,8 @@ export function Users(): VNode {
       setAccount(only);
       if (isMember(text) && !only) setUnlisted(text);
     });
+  // A slow response can arrive after another account has been opened.
+  const updateAccount = (next: Account): void => setAccount((open) => (open?.id === next.id ? next : open));
   const linked = new URLSearchParams(query.value).get('q') ?? '';
   useEffect(() => (linked ? search(linked) : undefined), [linked]);
   const submit = (event: Event): void => {
@@ -170,7 +172,7 @@ export function Users(): VNode {
                 </li>
               ))}
             </ul>
-            {account && <AccountPanel key={account.id} account={account} onChange={setAccount} />}
+            {account && <AccountPanel key={account.id} account={account} onChange={updateAccount} />}
             {unlisted && isGuest(unlisted) && (
               <div key={unlisted} class="panel stack">
                 <h3 class="case-title">{partyName(unlisted)}</h3>
