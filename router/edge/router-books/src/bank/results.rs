@@ -6,8 +6,10 @@ use api::bank::{BankFile, BankFileCancellation, BankOutcome, BankResult, BankRes
 use auction::Reason;
 use axum::extract::{Path, Request, State};
 use commerce::bank::{self, MAX_TRANSFERS, Outcome, TransferResult, TransferStatus};
+use router_audit::note_repeat;
 use router_auth::{AuthUser, User};
 use router_core::{
+    audit_text::Sentence,
     http::{
         Json,
         extract::json_body,
@@ -16,7 +18,7 @@ use router_core::{
     },
     sentence,
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 const MAX_REASON_CHARS: usize = 200;
 
@@ -43,8 +45,10 @@ pub(crate) async fn post(
                 "Marked the remaining transfers of bank file {} as paid",
                 file.summary.id
             );
-            let entry = state.audit.begin(&user, what, None).await?;
+            let what = with_transfers(what, &file, |_| Some(true));
+            let mut entry = state.audit.begin(&user, what, None).await?;
             let result = bank::record_rest(&state.commerce, &id, Outcome::Paid).await;
+            entry.amend(|what| note_repeat(what, changed_nothing(result.as_ref().ok())));
             entry.finish(result).await?.file
         }
         (1..=MAX_TRANSFERS, false) => {
@@ -95,9 +99,44 @@ pub(super) async fn record(
         paid,
         failed.len()
     );
-    let entry = state.audit.begin(user, what, None).await?;
+    let is_paid: BTreeMap<String, bool> = results
+        .iter()
+        .map(|result| (result.reference.clone(), result.outcome == Outcome::Paid))
+        .collect();
+    let what = with_transfers(what, file, |reference| is_paid.get(reference).copied());
+    let mut entry = state.audit.begin(user, what, None).await?;
     let result = bank::record_results(&state.commerce, id, results).await;
+    entry.amend(|what| note_repeat(what, changed_nothing(result.as_ref().ok())));
     Ok(entry.finish(result).await?.file)
+}
+
+fn changed_nothing(recorded: Option<&bank::Recorded>) -> bool {
+    recorded.is_some_and(|recorded| recorded.changed == 0)
+}
+
+/// Adds the references and the total of the transfers that the results change, for each new status. `is_paid` gives the
+/// result of a reference, if it has one.
+fn with_transfers(mut what: Sentence, file: &bank::BankFile, is_paid: impl Fn(&str) -> Option<bool>) -> Sentence {
+    let currency = file.summary.currency.as_str();
+    for (name, status, paid) in [
+        ("paid", TransferStatus::Exported, true),
+        ("failed", TransferStatus::Exported, false),
+        ("returned", TransferStatus::Paid, false),
+    ] {
+        let mut references: Vec<&str> = Vec::new();
+        let mut total: u64 = 0;
+        for transfer in &file.transfers {
+            if transfer.status == status && is_paid(transfer.reference.as_str()) == Some(paid) {
+                references.push(transfer.reference.as_str());
+                total = total.saturating_add(transfer.amount);
+            }
+        }
+        if !references.is_empty() {
+            what = what.with(&format!("{name}.transfers"), references.join(", "));
+            what = what.with(&format!("{name}.amount"), format!("{total} minor units of {currency}"));
+        }
+    }
+    what
 }
 
 /// An operator who returned their own transfer to their balance could be paid any number of times.

@@ -30,6 +30,40 @@ fn failure(file: &BankFile, reason: &str) -> BankResults {
     }
 }
 
+fn audit_details(file: &BankFile, status: &str) -> String {
+    let reference = &file.transfers[0].reference;
+    format!("{status}.transfers: {reference}; {status}.amount: 3900 minor units of KRW")
+}
+
+#[tokio::test]
+async fn an_audit_entry_names_its_transfers_and_marks_a_retry() {
+    let site = site_with_earnings("김수").await;
+    let operator = client_of(&site, &site.operator);
+    let file = export(&site, "a").await;
+    let id = &file.summary.id;
+    let rest = BankResults {
+        results: Vec::new(),
+        rest_paid: true,
+    };
+    let returned = failure(&file, "Closed");
+    for request in [&rest, &rest, &returned, &returned] {
+        operator.record_bank_results(id, request).await.unwrap();
+    }
+
+    let log = audit_log(&site.edge, "kind=action").await;
+    let marked = format!("olga: Marked the remaining transfers of bank file {id} as paid");
+    let entered = format!("olga: Entered results of bank file {id}: 0 paid, 1 failed");
+    for expected in [
+        format!("{marked} [{}]", audit_details(&file, "paid")),
+        format!("{marked} [effect: repeat]"),
+        format!("{entered} [{}]", audit_details(&file, "returned")),
+        format!("{entered} [effect: repeat]"),
+    ] {
+        let count = log.iter().filter(|entry| **entry == expected).count();
+        assert_eq!(count, 1, "{expected} in {log:?}");
+    }
+}
+
 #[tokio::test]
 async fn an_import_does_what_its_preview_shows_and_a_return_is_paid_once_more() {
     let site = site_with_earnings("김수").await;
@@ -61,10 +95,9 @@ async fn an_import_does_what_its_preview_shows_and_a_return_is_paid_once_more() 
         "twice",
     );
     let log = audit_log(&site.edge, "kind=action").await;
-    assert!(
-        log.contains(&format!("olga: Imported results of bank file {id}: 0 paid, 1 failed")),
-        "{log:?}"
-    );
+    let details = audit_details(&file, "returned");
+    let returned = format!("olga: Imported results of bank file {id}: 0 paid, 1 failed [{details}]");
+    assert!(log.contains(&returned), "{log:?}");
 
     site.settle().await;
     let sales = site.ok(Method::GET, "me/sales", &site.seller, json!({})).await;
