@@ -297,7 +297,8 @@ function ShipForm({ order, isUnsent, send }: { order: OrderPage; isUnsent: boole
                 value={auction}
                 checked={!heldBack.includes(auction)}
                 disabled={auction === order.auction}
-                onChange={(event) =>
+                // The form renders again on `input`, which would reset the box before `change`.
+                onInput={(event) =>
                   holdBack(
                     event.currentTarget.checked ? heldBack.filter((id) => id !== auction) : [...heldBack, auction],
                   )
