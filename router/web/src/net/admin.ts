@@ -159,8 +159,15 @@ export const getAudit = (cursor?: string): Promise<AuditPage> =>
 
 export type TokenInfo = Schemas['ApiTokenInfo'];
 export const listTokens = async (): Promise<TokenInfo[]> => (await json<Schemas['ApiTokenList']>('admin/tokens')).items;
-export const revokeToken = (name: string): Promise<Response> =>
-  send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
+
+/** The API revokes by name, so this first checks that the name has not passed to a new token. */
+export async function revokeToken({ name, created_ms: createdMs }: TokenInfo): Promise<void> {
+  const current = (await listTokens()).find((token) => token.name === name);
+  if (current && current.created_ms !== createdMs)
+    throw new AdminError(412, { code: 'token_replaced', why: '', may_be_forced: false });
+  await send(`admin/tokens/${encodeURIComponent(name)}`, { method: 'DELETE' });
+}
+
 export const createToken = async (body: {
   name: string;
   scopes: string[];

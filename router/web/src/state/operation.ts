@@ -1,7 +1,16 @@
 /** One cluster operation, from its plan through confirmation to the change being stored. */
 import { useEffect, useState } from 'preact/hooks';
-import { isCoveredBy } from '../core/cluster';
-import { type AdminError, adminError, changeMap, type ChangeOptions, type Plan, transferLeader } from '../net/admin';
+import { isCoveredBy, type RegionPolicy } from '../core/cluster';
+import { isSame } from '../core/merge';
+import {
+  type AdminError,
+  adminError,
+  changeMap,
+  type ChangeOptions,
+  getOverview,
+  type Plan,
+  transferLeader,
+} from '../net/admin';
 import { type Operation, overview } from './cluster';
 
 /** Moves in progress change the map's version many times a second, so a confirmation may need several attempts. */
@@ -9,7 +18,8 @@ const CONFIRM_ATTEMPTS = 8;
 
 export type OperationState =
   | { step: 'planning' }
-  | { step: 'plan'; plan: Plan; hasChanged?: boolean }
+  /** `newPolicy` is set if the region policy that the operation replaces has changed. It is `null` if it was cleared. */
+  | { step: 'plan'; plan: Plan; hasChanged?: boolean; newPolicy?: RegionPolicy | null }
   | { step: 'refused'; error: AdminError; wasSent: boolean }
   /** The change is in every map with a version above `base`. */
   | { step: 'stored'; base: number };
@@ -17,6 +27,8 @@ export type OperationState =
 /** Whether an operation can plan replica moves, and is therefore complete only when they are. */
 export const movesReplicas = ({ kind }: Operation): boolean =>
   !['transfer', 'pause', 'resume_rebalance', 'cancel'].includes(kind);
+
+const replacesPolicy = ({ kind }: Operation): boolean => ['leader_region', 'markets', 'clear_regions'].includes(kind);
 
 async function submit(operation: Operation, options: ChangeOptions): Promise<Plan> {
   if (operation.kind !== 'transfer') return changeMap(operation, options);
@@ -26,11 +38,19 @@ async function submit(operation: Operation, options: ChangeOptions): Promise<Pla
   return { version: -1, moves: [], leaders: [{ shard, from, to }], warnings: [] };
 }
 
-/** Stores the change, unless it would now make a move that is not in the reviewed plan. */
-async function store(operation: Operation, reviewed: Plan, force: string | undefined): Promise<OperationState> {
+/** Stores the change, unless it would now make a move that is not in the reviewed plan, or replace an unseen policy. */
+async function store(
+  operation: Operation,
+  reviewed: Plan,
+  shownPolicy: RegionPolicy | null,
+  force: string | undefined,
+): Promise<OperationState> {
   if (!movesReplicas(operation)) return { step: 'stored', base: (await submit(operation, { force })).version };
   let { version } = reviewed;
   for (let attempt = 1; ; attempt += 1) {
+    const policy = replacesPolicy(operation) ? ((await getOverview()).region_policy ?? null) : shownPolicy;
+    if (!isSame(policy, shownPolicy))
+      return { step: 'plan', plan: await submit(operation, { force, dry_run: true }), newPolicy: policy };
     try {
       return { step: 'stored', base: (await submit(operation, { force, version })).version };
     } catch (caught) {
@@ -55,6 +75,7 @@ export interface OperationFlow {
 export function useOperation(operation: Operation): OperationFlow {
   const [state, setState] = useState<OperationState>({ step: 'planning' });
   const [isBusy, setBusy] = useState(false);
+  const [shownPolicy, setShownPolicy] = useState(overview.peek()?.region_policy ?? null);
   const run = (wasSent: boolean, work: () => Promise<OperationState>): void => {
     setBusy(true);
     void work()
@@ -72,7 +93,8 @@ export function useOperation(operation: Operation): OperationFlow {
     }));
   const confirm = (reviewed: Plan, force: string, resumeMoves: boolean): void =>
     run(true, async () => {
-      const next = await store(operation, reviewed, force || undefined);
+      const next = await store(operation, reviewed, shownPolicy, force || undefined);
+      if (next.step === 'plan' && next.newPolicy !== undefined) setShownPolicy(next.newPolicy);
       if (next.step === 'stored' && resumeMoves) await changeMap({ kind: 'resume_rebalance' });
       return next;
     });

@@ -159,6 +159,9 @@ export const cluster = {
   'cluster.policy': 'Region policy',
   'cluster.policy.none': 'No policy is set, so leaders and replicas are placed without regard to regions.',
   'cluster.policy.change': 'Change the policy',
+  'cluster.policy.changed': 'The policy has changed while you were editing. The choices that you made are kept.',
+  'cluster.policy.replaced':
+    'The policy has changed, so nothing was applied. If you confirm again, you replace this one:',
   'cluster.policy.changeHint': 'Nothing moves until you confirm the plan.',
   'cluster.policy.leader_region': 'In one region',
   'cluster.policy.leader_regionHint': 'Every auction is led from the same region.',
@@ -363,6 +366,8 @@ export const cluster = {
   'cluster.refusal.unavailable': 'The cluster cannot do this right now.',
   'cluster.refusal.unreachable': 'The server did not respond.',
   'cluster.refusal.unknown': 'The change may have been applied. Check the audit log before you repeat it.',
+  'cluster.refusal.token_replaced':
+    'Nothing was revoked: this name now belongs to a new token. Check the list and try again.',
   'cluster.refusal.other': 'The request failed.',
 
   'cluster.demo.hint': 'Demo cluster. Add a node or kill one, and the auctions keep running.',
@@ -431,6 +436,8 @@ export const cluster = {
   'cluster.token.never': 'Never',
   'cluster.token.expired': 'Expired',
   'cluster.token.once': 'Copy the token now. It cannot be shown again.',
+  'cluster.token.saved': 'I’ve saved it',
+  'cluster.token.discard': 'Discard it? The token cannot be shown again.',
   'cluster.token.revoke': 'Revoke',
   'cluster.token.revokeTitle': 'Revoke “{name}”?',
   'cluster.token.revokeText': 'Anything that uses this token loses access immediately.',

@@ -43,6 +43,9 @@ export const siteadmin = {
   'siteadmin.category.add': 'Add category',
   'siteadmin.logo': 'Logo',
   'siteadmin.logo.upload': 'Upload logo',
+  'siteadmin.logo.replace': 'Replace logo',
+  'siteadmin.logo.replaceAsk': 'Replace the logo?',
+  'siteadmin.logo.replaceText': 'The current logo is deleted. To get it back, you’ll need to upload it again.',
   'siteadmin.logo.remove': 'Remove logo',
   'siteadmin.logo.hint':
     'A wide logo replaces the name in the header. The logo is also the tab and app icon, where a square works best.',

@@ -159,6 +159,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.policy': '리전 정책',
   'cluster.policy.none': '정책이 없어서 리더와 복제본을 리전과 관계없이 배치해요.',
   'cluster.policy.change': '정책 변경',
+  'cluster.policy.changed': '수정하는 동안 정책이 바뀌었어요. 직접 고른 항목은 그대로 두었어요.',
+  'cluster.policy.replaced': '그사이 정책이 바뀌어 적용하지 않았어요. 다시 확정하면 아래 정책을 덮어써요.',
   'cluster.policy.changeHint': '계획을 확정하기 전에는 아무것도 이동하지 않아요.',
   'cluster.policy.leader_region': '한 리전에 배치',
   'cluster.policy.leader_regionHint': '모든 경매의 리더를 같은 리전에 둬요.',
@@ -352,6 +354,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.refusal.unavailable': '지금은 클러스터가 이 요청을 처리할 수 없어요.',
   'cluster.refusal.unreachable': '서버가 응답하지 않았어요.',
   'cluster.refusal.unknown': '변경이 적용됐을 수도 있어요. 다시 시도하기 전에 감사 로그를 확인하세요.',
+  'cluster.refusal.token_replaced':
+    '같은 이름의 토큰이 새로 만들어져 폐기하지 않았어요. 목록을 확인한 뒤 다시 시도해 주세요.',
   'cluster.refusal.other': '요청을 처리하지 못했어요.',
 
   'cluster.demo.hint': '데모 클러스터예요. 노드를 추가하거나 종료해도 경매는 계속돼요.',
@@ -418,6 +422,8 @@ export const cluster: Record<keyof typeof english, string> = {
   'cluster.token.never': '만료 없음',
   'cluster.token.expired': '만료됨',
   'cluster.token.once': '지금 토큰을 복사해 두세요. 다시 볼 수 없어요.',
+  'cluster.token.saved': '저장했어요',
+  'cluster.token.discard': '토큰을 다시 볼 수 없어요. 그래도 버릴까요?',
   'cluster.token.revoke': '폐기',
   'cluster.token.revokeTitle': '‘{name}’ 토큰을 폐기할까요?',
   'cluster.token.revokeText': '이 토큰을 쓰는 모든 프로그램의 접근이 즉시 차단돼요.',

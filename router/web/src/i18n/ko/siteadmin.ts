@@ -44,6 +44,9 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.category.add': '카테고리 추가',
   'siteadmin.logo': '로고',
   'siteadmin.logo.upload': '로고 올리기',
+  'siteadmin.logo.replace': '로고 바꾸기',
+  'siteadmin.logo.replaceAsk': '로고를 바꿀까요?',
+  'siteadmin.logo.replaceText': '지금 로고는 삭제돼요. 다시 쓰려면 새로 올려야 해요.',
   'siteadmin.logo.remove': '로고 삭제',
   'siteadmin.logo.hint':
     '가로로 긴 로고는 헤더에서 사이트 이름을 대신해요. 탭과 앱 아이콘에는 정사각형이 가장 잘 맞아요.',

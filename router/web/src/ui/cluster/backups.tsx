@@ -6,6 +6,7 @@ import { locale, t } from '../../i18n';
 import { type AdminError, adminError, downloadBackup } from '../../net/admin';
 import { hasScope } from '../../state/cluster';
 import { Download } from '../icons';
+import { Actor } from './audit';
 import { CopyBox, ErrorNote, formatDate, Section, shardName, Table } from './parts';
 
 /** The description of a backup in the cluster map's audit log. */
@@ -121,7 +122,9 @@ export function BackupsTab({ overview }: { overview: Overview }): VNode {
               {recent.map((entry) => (
                 <tr key={entry.at_ms} data-testid="backup">
                   <td>{formatDate(entry.at_ms)}</td>
-                  <td>{entry.who}</td>
+                  <td>
+                    <Actor id={entry.who} />
+                  </td>
                 </tr>
               ))}
             </Table>

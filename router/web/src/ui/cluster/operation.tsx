@@ -11,6 +11,7 @@ import { Dialog } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorNote, Meter, nodeName, OperationButton, shardName, Table } from './parts';
 import { PendingMoves, ProgressBar, routeOf } from './progress';
+import { PolicyFacts } from './regions';
 
 /** The limit of a reason in the cluster map. */
 const REASON_MAX = 200;
@@ -104,6 +105,14 @@ function PlanStep({ plan, isPaused, ...props }: StepProps & { plan: Plan; isPaus
         <p class="banner warn" role="alert">
           {t('cluster.plan.changed')}
         </p>
+      )}
+      {flow.state.step === 'plan' && flow.state.newPolicy !== undefined && (
+        <>
+          <p class="banner warn" role="alert">
+            {t('cluster.policy.replaced')}
+          </p>
+          <PolicyFacts policy={flow.state.newPolicy ?? undefined} />
+        </>
       )}
       <p class="muted">{t(`cluster.effect.${operation.kind}`)}</p>
       {'survive' in operation && <p class="muted">{t(`cluster.effect.survive.${operation.survive}`)}</p>}

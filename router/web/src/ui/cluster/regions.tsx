@@ -1,7 +1,8 @@
 /** The region policy with the form that changes it, each region's share of the shards, and the measured round trips. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Overview, RegionPolicy, Survival } from '../../core/cluster';
+import { isSame, mergeDrafts } from '../../core/merge';
 import {
   homeRegions,
   type RegionSummary,
@@ -48,16 +49,44 @@ function Choices<T extends Survival | (typeof KINDS)[number]>({
   );
 }
 
+interface PolicyDraft {
+  kind: (typeof KINDS)[number];
+  survive: Survival;
+  picked: string[];
+}
+
+const toDraft = (policy: RegionPolicy | undefined): PolicyDraft => ({
+  kind: policy?.leader_region === null ? 'markets' : 'leader_region',
+  survive: policy?.survive ?? 'zone',
+  picked: policy ? homeRegions(policy).toSorted() : [],
+});
+
+/** A draft that follows the stored policy, except in the choices that the user has made. */
+function usePolicyDraft(policy: RegionPolicy | undefined) {
+  const stored = toDraft(policy);
+  const [state, setState] = useState({ base: stored, draft: stored, wasOvertaken: false });
+  useLayoutEffect(() => {
+    setState(({ base, draft }) => {
+      const { merged } = mergeDrafts(base, draft, stored);
+      return { base: stored, draft: merged, wasOvertaken: !isSame(merged, stored) };
+    });
+  }, [JSON.stringify(stored)]);
+  const change = (fields: Partial<PolicyDraft>): void =>
+    setState((before) => ({ ...before, draft: { ...before.draft, ...fields } }));
+  return { ...state, change, isEdited: !isSame(state.draft, state.base) };
+}
+
 function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; regions: string[] }): VNode {
-  const [kind, setKind] = useState<(typeof KINDS)[number]>(
-    policy?.leader_region === null ? 'markets' : 'leader_region',
-  );
-  const [survive, setSurvive] = useState(policy?.survive ?? 'zone');
-  const [picked, setPicked] = useState(policy ? homeRegions(policy) : []);
+  const { draft, change, isEdited, wasOvertaken } = usePolicyDraft(policy);
+  const { kind, survive, picked } = draft;
   const isSingle = kind === 'leader_region';
   const chosen = regions.filter((region) => picked.includes(region)).slice(0, isSingle ? 1 : undefined);
   const toggle = (region: string): void =>
-    setPicked(chosen.includes(region) ? chosen.filter((one) => one !== region) : [...chosen, region]);
+    change({
+      picked: chosen.includes(region) ? chosen.filter((one) => one !== region) : [...chosen, region].toSorted(),
+    });
+  const setKind = (next: PolicyDraft['kind']): void =>
+    change({ kind: next, picked: next === 'leader_region' ? chosen.slice(0, 1) : chosen });
   const submit = (event: Event): void => {
     event.preventDefault();
     const [region] = chosen;
@@ -77,7 +106,7 @@ function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; reg
                 value={region}
                 required
                 checked={chosen.includes(region)}
-                onChange={() => setPicked([region])}
+                onChange={() => change({ picked: [region] })}
               />
             ) : (
               <input
@@ -98,8 +127,14 @@ function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; reg
         name="survive"
         options={SURVIVALS}
         value={survive}
-        onChange={setSurvive}
+        onChange={(next) => change({ survive: next })}
       />
+      <span hidden data-unsaved={String(isEdited)} />
+      {wasOvertaken && (
+        <p class="banner warn" role="status">
+          {t('cluster.policy.changed')}
+        </p>
+      )}
       <div class="lever-row">
         <button type="submit" class="button" data-action="set_regions">
           {t('cluster.move.review')}
@@ -114,6 +149,23 @@ function PolicyForm({ policy, regions }: { policy: RegionPolicy | undefined; reg
   );
 }
 
+export function PolicyFacts({ policy }: { policy: RegionPolicy | undefined }): VNode {
+  return policy ? (
+    <dl class="facts ops-facts" data-testid="policy">
+      <dt>{t('cluster.leaders')}</dt>
+      <dd>{t(policy.leader_region === null ? 'cluster.policy.markets' : 'cluster.policy.leader_region')}</dd>
+      <dt>{t(policy.leader_region === null ? 'cluster.homeRegions' : 'cluster.homeRegion')}</dt>
+      <dd>{homeRegions(policy).join(', ')}</dd>
+      <dt>{t('cluster.policy.survive')}</dt>
+      <dd>{t(`cluster.policy.${policy.survive}`)}</dd>
+    </dl>
+  ) : (
+    <p class="muted" data-testid="policy">
+      {t('cluster.policy.none')}
+    </p>
+  );
+}
+
 function Policy({ policy, regions }: { policy: RegionPolicy | undefined; regions: RegionSummary[] }): VNode {
   const heads = [
     t('cluster.col.region'),
@@ -123,20 +175,7 @@ function Policy({ policy, regions }: { policy: RegionPolicy | undefined; regions
   ];
   return (
     <Section title={t('cluster.policy')}>
-      {policy ? (
-        <dl class="facts ops-facts" data-testid="policy">
-          <dt>{t('cluster.leaders')}</dt>
-          <dd>{t(policy.leader_region === null ? 'cluster.policy.markets' : 'cluster.policy.leader_region')}</dd>
-          <dt>{t(policy.leader_region === null ? 'cluster.homeRegions' : 'cluster.homeRegion')}</dt>
-          <dd>{homeRegions(policy).join(', ')}</dd>
-          <dt>{t('cluster.policy.survive')}</dt>
-          <dd>{t(`cluster.policy.${policy.survive}`)}</dd>
-        </dl>
-      ) : (
-        <p class="muted" data-testid="policy">
-          {t('cluster.policy.none')}
-        </p>
-      )}
+      <PolicyFacts policy={policy} />
       <Table label={t('cluster.tab.regions')} heads={policy ? [...heads, `#${t('cluster.col.ledFromHome')}`] : heads}>
         {regions.map(({ region, shardNodes, zones, leaders, homeShards, ledFromHome }) => (
           <tr key={region} data-region={region}>
@@ -229,7 +268,7 @@ export function RegionsTab({ overview }: { overview: Overview }): VNode {
     <div class="ops-pair ops-top">
       {status}
       <Section title={t('cluster.policy.change')} hint={t('cluster.policy.changeHint')}>
-        <PolicyForm key={JSON.stringify(policy)} policy={policy} regions={regions.map(({ region }) => region)} />
+        <PolicyForm policy={policy} regions={regions.map(({ region }) => region)} />
       </Section>
     </div>
   );

@@ -7,6 +7,7 @@ import { access } from '../../state/cluster';
 import { Plus } from '../icons';
 import { Confirm, Dialog } from '../kit/dialog';
 import { SkeletonRows } from '../kit/states';
+import { Actor } from './audit';
 import { CopyBox, ErrorNote, formatDate, Section, Table } from './parts';
 
 const SCOPES = [
@@ -48,6 +49,7 @@ function CreateDialog({ onClose }: { onClose: () => void }): VNode {
     setScopes(scopes.includes(scope) ? scopes.filter((one) => one !== scope) : [...scopes, scope]);
   return (
     <Dialog title={t('cluster.token.new')} onClose={onClose} class="ops ops-dialog">
+      {(isBusy || token) && <span hidden data-unsaved="true" data-question={t('cluster.token.discard')} />}
       {token ? (
         <>
           <p class="banner warn" role="status">
@@ -55,7 +57,7 @@ function CreateDialog({ onClose }: { onClose: () => void }): VNode {
           </p>
           <CopyBox text={token} testId="new-token" />
           <button type="button" class="button" data-testid="token-saved" onClick={onClose}>
-            {t('ui.close')}
+            {t('cluster.token.saved')}
           </button>
         </>
       ) : (
@@ -119,14 +121,14 @@ export function TokensTab(): VNode {
   const [tokens, setTokens] = useState<TokenInfo[] | undefined>(undefined);
   const [error, setError] = useState<AdminError | undefined>(undefined);
   const [isCreating, setCreating] = useState(false);
-  const [toRevoke, setToRevoke] = useState('');
+  const [toRevoke, setToRevoke] = useState<TokenInfo | undefined>(undefined);
   const fail = (caught: unknown): void => setError(adminError(caught));
   const load = (): void => void listTokens().then(setTokens, fail);
   useEffect(load, [isCreating]);
-  const revoke = (): void => {
+  const revoke = (token: TokenInfo): void => {
     setError(undefined);
-    setToRevoke('');
-    void revokeToken(toRevoke).catch(fail).finally(load);
+    setToRevoke(undefined);
+    void revokeToken(token).catch(fail).finally(load);
   };
   const canManage = access.value?.manages_tokens;
   const create = canManage && (
@@ -165,7 +167,9 @@ export function TokensTab(): VNode {
                 </span>
               </td>
               <td>{formatDate(token.created_ms)}</td>
-              <td>{token.created_by}</td>
+              <td>
+                <Actor id={token.created_by} />
+              </td>
               <td>
                 <Expiry token={token} />
               </td>
@@ -175,7 +179,7 @@ export function TokensTab(): VNode {
                     type="button"
                     class="button ghost-danger small"
                     data-action="revoke"
-                    onClick={() => setToRevoke(token.name)}
+                    onClick={() => setToRevoke(token)}
                   >
                     {t('cluster.token.revoke')}
                   </button>
@@ -193,11 +197,11 @@ export function TokensTab(): VNode {
       {toRevoke && (
         <Confirm
           danger
-          title={t('cluster.token.revokeTitle', { name: toRevoke })}
+          title={t('cluster.token.revokeTitle', { name: toRevoke.name })}
           text={t('cluster.token.revokeText')}
           yes={t('cluster.token.revoke')}
-          onYes={revoke}
-          onNo={() => setToRevoke('')}
+          onYes={() => revoke(toRevoke)}
+          onNo={() => setToRevoke(undefined)}
         />
       )}
     </Section>

@@ -120,13 +120,17 @@ export function confirmAction(question: Question, proceed: () => void): void {
   render(<Confirm danger {...question} onYes={agree} onNo={close} />, host);
 }
 
-/** Calls `leave` at once if `scope` holds no unsaved input, and otherwise asks first. */
+/** Calls `leave` at once if `scope` holds no unsaved input, and otherwise asks first. `data-question` rewords it. */
 export function confirmDiscard(leave: () => void, scope: Element = document.body): void {
   if (!hasUnsavedForm(scope)) return leave();
-  confirmAction({ title: t('ui.unsaved'), yes: t('ui.discard'), no: t('ui.keepEditing') }, () => {
-    forgetEdits(scope);
-    leave();
-  });
+  const title = scope.querySelector<HTMLElement>('[data-question]')?.dataset.question;
+  confirmAction(
+    { title: title ?? t('ui.unsaved'), yes: t('ui.discard'), no: t(title ? 'ui.cancel' : 'ui.keepEditing') },
+    () => {
+      forgetEdits(scope);
+      leave();
+    },
+  );
 }
 
 /** Asks before a link, a tab, Back, a reload or closing the window drops unsaved input. */

@@ -3,6 +3,7 @@ import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { t } from '../../i18n';
 import { removeLogo, saveLogo } from '../../net/site';
+import { getSiteLinks } from '../../net/social';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
 import { Brand } from '../icons';
@@ -50,7 +51,20 @@ export function LogoPanel(): VNode {
     run(async () => {
       const png = await toSquarePng(file).catch(() => undefined);
       setUnreadable(png === undefined);
-      if (png !== undefined) applySite(await saveLogo(png));
+      if (png === undefined) return;
+      const save = () => saveLogo(png).then(applySite);
+      // A colleague may have uploaded one since this page loaded.
+      applySite(await getSiteLinks());
+      if (!site.value.logo_url) return save();
+      confirmAction(
+        {
+          title: t('siteadmin.logo.replaceAsk'),
+          text: t('siteadmin.logo.replaceText'),
+          yes: t('siteadmin.logo.replace'),
+          children: <Brand />,
+        },
+        () => run(save),
+      );
     });
   };
   const remove = (): void =>
