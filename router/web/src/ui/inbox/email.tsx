@@ -5,6 +5,8 @@ import { isKey, t } from '../../i18n';
 import { type EmailSettings, getEmailSettings, removeEmail, sendEmailCode, verifyEmail } from '../../net/inbox';
 import { useSingleAction } from '../../state/action';
 import { site } from '../../state/branding';
+import type { Facts } from '../../state/outdated';
+import { recheck } from '../../state/recheck';
 import { confirmAction } from '../kit/dialog';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine, SkeletonRows } from '../kit/states';
@@ -21,6 +23,8 @@ const INPUTS = {
   address: { type: 'email', autocomplete: 'email', maxLength: 254 },
   code: { type: 'text', autocomplete: 'one-time-code', inputMode: 'numeric' },
 } as const satisfies Record<Step, InputHTMLAttributes>;
+
+const factsOf = ({ address }: EmailSettings): Facts => ({ [t('email.address.label')]: address });
 
 export function EmailPanels(): VNode {
   const [settings, setSettings] = useState<EmailSettings>();
@@ -55,10 +59,20 @@ function AddressPanel({ settings, onChange }: PanelProps): VNode {
     onChange(await (step === 'code' ? verifyEmail(value) : sendEmailCode(value)));
     setStep(step === 'code' ? undefined : 'code');
   };
-  const remove = (): void =>
+  const remove = async (): Promise<void> => {
+    await recheck(settings, { load: getEmailSettings, onOutdated: onChange, factsOf });
+    const removed = await removeEmail().catch(async (caught: unknown) => {
+      // Only the response may have been lost.
+      const current = await getEmailSettings();
+      if (current.address) throw caught;
+      return current;
+    });
+    onChange(removed);
+  };
+  const askToRemove = (): void =>
     confirmAction(
       { title: t('email.removeAsk'), text: t('email.removeText', { address: address ?? '' }), yes: t('email.remove') },
-      () => run(async () => onChange(await removeEmail())),
+      () => run(remove),
     );
   return (
     <section class="panel stack" data-testid="email-settings">
@@ -98,7 +112,7 @@ function AddressPanel({ settings, onChange }: PanelProps): VNode {
           <button type="button" class="button soft small" data-testid="email-change" onClick={() => setStep('address')}>
             {t('email.change')}
           </button>
-          <GuardedButton class="button ghost small" data-testid="email-remove" onClick={remove}>
+          <GuardedButton class="button ghost small" data-testid="email-remove" onClick={askToRemove}>
             {t('email.remove')}
           </GuardedButton>
         </div>

@@ -12,6 +12,7 @@ import { useOnReturn } from '../../state/returning';
 import { GuardedButton } from '../kit/guarded';
 import { ErrorLine } from '../kit/states';
 import { Waiting } from './parts';
+import { recheckCard } from './savedcard';
 
 const WALLET_POLL_MS = 60_000;
 
@@ -24,9 +25,11 @@ export function CardPayment({
   onChange: (order: OrderPage) => void;
   reload: () => void;
 }): VNode | null {
-  const { data: wallet, reload: reloadWallet } = usePolling(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [
-    hasAccount.value,
-  ]);
+  const {
+    data: wallet,
+    setData: setWallet,
+    reload: reloadWallet,
+  } = usePolling(WALLET_POLL_MS, hasAccount.value ? getWallet : undefined, [hasAccount.value]);
   // The user may have replaced the card in another tab, and the button names the one that is charged.
   useOnReturn(reloadWallet);
   const { isBusy, problem, run } = useSingleAction();
@@ -36,6 +39,7 @@ export function CardPayment({
   if (!canPay && !charge?.url) return null;
   const pay = (method: 'saved_card' | 'page') =>
     run(async () => {
+      if (method === 'saved_card' && wallet) await recheckCard(wallet, setWallet);
       // A refusal changes the order too: it has a failed charge, or another amount.
       const next = await actOnOrder(order, 'bidder', { action: 'pay', method, amount: due }).finally(reload);
       if (method === 'page' && next.charge?.url) location.assign(next.charge.url);
@@ -76,7 +80,7 @@ export function CardPayment({
       )}
       {card && (
         <GuardedButton
-          meaning={due}
+          meaning={`${due} ${cardLabel(card)}`}
           class="button big soft"
           data-action="pay_saved_card"
           aria-disabled={isBusy}

@@ -17,6 +17,7 @@ import { Confirm, Dialog } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
 import { WalletAddressEditor } from '../orders/addresseditor';
 import { SimulatedNotice } from './parts';
+import { recheckCard } from './savedcard';
 
 const POLL_MS = 60_000;
 
@@ -44,7 +45,9 @@ export function WalletPanel(): VNode | null {
   const remove = (item: WalletItem, shown: Wallet) => {
     setRemoving(undefined);
     const outdated = explainOutdated(shown, () => getWallet().then(apply), factsOf);
-    run(() => (item === 'card' ? removeCard() : removeAddress(shown.etag)).then(apply, outdated).finally(reload));
+    const send = (): Promise<Wallet> =>
+      item === 'card' ? recheckCard(shown, setWallet).then(removeCard) : removeAddress(shown.etag).catch(outdated);
+    run(() => send().then(apply).finally(reload));
   };
   const row = (item: WalletItem, icon: VNode, value: string | undefined, onEdit: () => void) => (
     <div class="setting" data-testid={`wallet-${item}`} data-saved={value !== undefined}>
