@@ -26,9 +26,10 @@ async function createShow(seller, ...terms) {
   return { id, lots, next: (n) => post(seller, `/shows/${id}/next`, { after: lots[n - 1] ?? null }) };
 }
 
-/** Puts a link under the page's sockets. It holds back the frames that `holds` selects, until `release`. */
+/** Puts a link under the page's sockets. It holds back the frames that `holds` selects, until `release` or `drop`. */
 async function routeSockets(page) {
   const link = { holds: () => false, held: [] };
+  const sockets = [];
   const passTo = (peer) => (text) => {
     const frame = JSON.parse(text);
     if (link.holds(frame)) link.held.push({ frame, send: () => peer.send(text) });
@@ -36,12 +37,18 @@ async function routeSockets(page) {
   };
   await page.routeWebSocket(/\/ws/, (socket) => {
     const edge = socket.connectToServer();
+    sockets.push(socket, edge);
     socket.onMessage(passTo(edge));
     edge.onMessage(passTo(socket));
   });
   link.release = () => {
     link.holds = () => false;
     for (const { send } of link.held.splice(0)) send();
+  };
+  link.drop = async () => {
+    await Promise.all(sockets.splice(0).map((socket) => socket.close()));
+    link.held = [];
+    link.release();
   };
   return link;
 }
@@ -126,6 +133,53 @@ test('a bid that a cancellation or the next lot overtakes gets its verdict, and 
     .click();
   await ann.page.waitForSelector(`${b.at('bid-status')}:has-text("the same amount first")`);
   await leave(seller, ann, bob);
+});
+
+test('a lost bid names its lot if the room shows the result of a later one', OPTIONS, async () => {
+  const [seller, ann, bob] = [await member('sia'), await member('ava', PHONE), await member('bea')];
+  const show = await createShow(seller, { buy_now: 50_000 }, { title: 'Vase', buy_now: 50_000 });
+  const link = await routeSockets(ann.page);
+  await show.next(0);
+  await ann.page.goto(url(`/s/${show.id}`));
+  await act.tap(ann);
+  await standing(ann.page, 'leading');
+  // The page never learns that the second lot was running.
+  link.holds = () => true;
+  await post(bob, `/auctions/${show.lots[0]}/bids`, { amount: 50_000 });
+  await show.next(1);
+  await post(ann, `/auctions/${show.lots[1]}/bids`, { amount: 50_000 });
+  await link.drop();
+  await ann.page.waitForSelector(`${b.at('outcome')}.won:has-text("Vase")`);
+  await ann.page.waitForSelector(`${b.at('last-bid')}:has-text("Moon jar: Your ₩10,000 bid was placed, but")`);
+  await leave(seller, ann, bob);
+});
+
+test('a guest keeps their lead and their wins in a show after signing in, also in another tab', OPTIONS, async () => {
+  const seller = await member('sky');
+  const terms = { buy_now: 50_000, guests: true, bidder_level: 'anyone' };
+  const show = await createShow(seller, terms, terms);
+  const guest = await b.person(stage.chrome, PHONE);
+  const { page } = guest;
+  await show.next(0);
+  await act.enterShow(stage.cluster, guest, act.node(stage.cluster, 1), show, 'Gus');
+  await post(guest, `/auctions/${show.lots[0]}/bids`, { amount: 50_000 });
+  await show.next(1);
+  await page.waitForSelector(`${b.at('room')}[data-lot="${show.lots[1]}"]`);
+  await act.tap(guest);
+  await standing(page, 'leading');
+
+  // A tab in the background wakes up after the other one has claimed the guest.
+  await page.route('**/me/guests', (route) => route.abort());
+  const tab = await guest.context.newPage();
+  await tab.goto(url('/me'));
+  await signInAs(tab, 'gus');
+  await page.waitForSelector('.room-dock >> text=Your bid from before you signed in is winning');
+  await page.waitForSelector(`${b.at('wins')}:has-text("1 lot")`);
+
+  // The checkout sheet offers a sign-in, which returns to this address.
+  await tab.goto(url(`/s/${show.id}?checkout=${show.lots[0]}`));
+  await tab.waitForSelector(`${b.at('checkout-sheet')} ${b.at('checkout')}`);
+  await leave(seller, guest);
 });
 
 test('on a phone, badges and panels cover nothing that the user needs', OPTIONS, async () => {

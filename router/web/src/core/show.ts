@@ -56,6 +56,13 @@ export function withResult(show: Show, auction: Auction | undefined): Show {
   return { ...show, lots, ...(show.current === auction.id && { current: null }) };
 }
 
+/** A lot keeps the id of the guest who won it, but its order belongs to the account that has claimed that guest. */
+export const withClaimedWinner = (
+  lot: Lot,
+  me: string | undefined,
+  isClaimedBy: (account: string, guest: string) => boolean,
+): Lot => (me && lot.winner && isClaimedBy(me, lot.winner) ? { ...lot, winner: me } : lot);
+
 /** Has the form of an account's id, and belongs to nobody. */
 const ERASED_ACCOUNT = `m-${'0'.repeat(32)}`;
 

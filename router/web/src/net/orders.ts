@@ -24,8 +24,14 @@ const EXPORT_TIMEOUT_MS = 120_000;
 const CLAIMED_STORE = 'rushroom.claimed';
 const CLAIMED_MAX = 50;
 
+const storedClaims = (): string[] => localStore.get(CLAIMED_STORE)?.split(',') ?? [];
+
 /** `account guest` pairs claimed in this browser. An auction's history keeps the guest's id, so its room cannot tell otherwise. */
-const claims = createSignal(localStore.get(CLAIMED_STORE)?.split(',') ?? []);
+const claims = createSignal(storedClaims());
+// The tab that claims a guest removes its session, so the other tabs may never send a claim of their own.
+window.addEventListener('storage', ({ key }) => {
+  if (key === CLAIMED_STORE) claims.value = storedClaims();
+});
 
 export const isClaimedBy = (account: string, guest: string): boolean => claims.value.includes(`${account} ${guest}`);
 

@@ -10,10 +10,12 @@ import {
   type Show,
   shownNumber,
   upcoming,
+  withClaimedWinner,
   withErasedWinner,
   wonBy,
 } from '../core/show';
 import { t, tn, when, withStrings } from '../i18n';
+import { isClaimedBy } from '../net/orders';
 import { usePaymentSetup } from '../state/payments';
 import { closeSheet, sheetValue } from '../state/sheets';
 import { ShowRoom } from '../state/show';
@@ -52,12 +54,12 @@ export default function ShowPage({ id = '' }: { id?: string }): VNode {
 }
 
 function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
-  const erased = erasedWins.value;
-  const show = erased.length > 0 ? { ...sent, lots: sent.lots.map((one) => withErasedWinner(one, erased)) } : sent;
+  const me = room.me.value?.id;
+  const claimed = sent.lots.map((one) => withClaimedWinner(one, me, isClaimedBy));
+  const show = { ...sent, lots: claimed.map((one) => withErasedWinner(one, erasedWins.value)) };
   const [watched, watch] = useState<Watched | undefined>(undefined);
   const isEnded = show.phase === 'ended';
   const found = useRecordings(room);
-  const me = room.me.value?.id;
   const lot = room.lot.value;
   const auction = lot?.auction.value;
   const terms = lot?.terms.value;
@@ -65,7 +67,7 @@ function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
   usePaymentSetup();
   const current = listedLots(show).find((one) => one.auction === show.current);
   const wins = wonBy(show.lots, me);
-  const allWins = wonBy(sent.lots, me);
+  const allWins = wonBy(claimed, me);
   useWinOrders(allWins, me, show.current);
   const hasFailedCharge = wins.some((win) => progressOf(win) === 'failed');
   const keptWins = wins.filter((win) => progressOf(win) !== 'canceled');
@@ -74,6 +76,8 @@ function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
   useEffect(() => void (isEnded && announceNow(t('show.ended'))), [isEnded]);
   useEffect(() => current && announceNow(t('say.lot', { title: current.title })), [current?.auction]);
 
+  // Other lots may have run while the connection was lost.
+  const lastBid = lot && <LastBid room={lot} namesLot={lot.id !== lastClosed(show)?.auction} />;
   const stage = watched ? (
     <Player key={watched.tape.playlist} watched={watched} title={show.title} />
   ) : (
@@ -89,7 +93,7 @@ function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
   );
   const dock = isEnded ? (
     <Ended show={show} wins={keptWins} next={room.next.value}>
-      {lot && <LastBid room={lot} />}
+      {lastBid}
       <ReplayButtons found={found} watched={watched} onWatch={watch} />
     </Ended>
   ) : lot && current && auction?.id === current.auction ? (
@@ -104,7 +108,7 @@ function ShowView({ room, show: sent }: { room: ShowRoom; show: Show }): VNode {
     />
   ) : (
     <BetweenLots show={show} next={current ?? upcoming(show)[0]} me={me}>
-      {lot && <LastBid room={lot} />}
+      {lastBid}
     </BetweenLots>
   );
   const state = {

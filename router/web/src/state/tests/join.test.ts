@@ -12,6 +12,7 @@ const edge = vi.hoisted(() => ({
 }));
 
 vi.mock('../../net/api', () => ({}));
+vi.mock('../../net/orders', () => ({ isClaimedBy: () => false }));
 vi.mock('../../net/origins', () => ({}));
 vi.mock('../../net/session', () => ({ session: () => signal(undefined) }));
 vi.mock('../../net/socket', () => ({

@@ -53,13 +53,14 @@ export function Outcome({
 }
 
 /** What became of the user's last bid on a lot that has closed, unless that bid won it. */
-export function LastBid({ room }: { room: Room }): VNode | null {
+export function LastBid({ room, namesLot }: { room: Room; namesLot?: boolean }): VNode | null {
   const [bid, auction] = [room.latest.value, room.auction.value];
   if (!bid || !auction) return null;
   const isAccepted = bid.status === 'accepted';
   if (isAccepted && auction.leader === room.me.value?.id && (auction.outcome ?? 'sold') === 'sold') return null;
   return (
     <p class="last-bid" role="status" data-testid="last-bid" data-status={bid.status}>
+      {namesLot && `${auction.title}: `}
       {isAccepted && auction.outcome
         ? t('room.notWon', { amount: money(bid.amount, auction.currency) })
         : verdictText(bid, auction.currency)}
