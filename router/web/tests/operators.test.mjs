@@ -1,10 +1,12 @@
-// API tokens, the region policy and the logo, while a second operator changes them too.
+// What operators can destroy or misread in the console and the staff tools, also while a colleague works there.
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
 import { ApiUser, signInUrl } from './lib/api-user.mjs';
 import * as b from './lib/browser.mjs';
 import { startSmallCluster } from './lib/cluster.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
+import { ADDRESS } from './lib/orders.mjs';
 import { node } from './lib/people.mjs';
 import { shopOf } from './lib/shop.mjs';
 
@@ -16,6 +18,7 @@ const env = ({ RUSHROOM_AUTH_OIDC_ISSUER: issuer }) => ({
 const stage = stageWithProvider('operators', env, 'direct', startSmallCluster);
 const { url } = shopOf(stage, 'operators');
 
+const LOT = { title: 'Moon jar', currency: 'KRW', start_price: 10_000, buy_now: 20_000, duration_ms: 600_000 };
 const QUESTION = 'dialog.question';
 const POLICY_FORM = b.at('policy-form');
 
@@ -125,5 +128,31 @@ describe('two operators', { timeout: 240_000 }, () => {
     await page.click(b.at('yes'));
     await page.waitForSelector(`header img.brand-mark:not([src="${first}"])`);
     assert.notEqual(await logoUrl(), first);
+  });
+
+  test('removing a saved category asks', async () => {
+    const { categories } = await oscar.get('/admin/site');
+    const rows = page.locator('.site-category');
+    await page.goto(url('/staff?tab=site'));
+    await page.getByLabel('Remove category 1', { exact: true }).click();
+    assert.match(await page.innerText(QUESTION), /its shows are listed without a category/);
+    assert.equal(await rows.count(), categories.length);
+    await page.click(b.at('yes'));
+    await rows.nth(categories.length - 1).waitFor({ state: 'detached' });
+  });
+
+  test('the queue does not present an order’s total as the amount in dispute', async () => {
+    const [sora, ann] = await Promise.all(['sora', 'ann'].map(signIn));
+    await ann.put('/me/wallet/address', { ...ADDRESS, country: 'KR' });
+    const { id } = await sora.post('/auctions', LOT);
+    await sora.post(`/auctions/${id}/start`);
+    await ann.post(`/auctions/${id}/bids`, { amount: LOT.buy_now });
+    const read = () => ann.get(`/orders/${id}`).catch(() => undefined);
+    await eventually('the order awaits payment', read, (order) => order?.state === 'awaiting_payment');
+    await sora.post(`/orders/${id}/actions`, { action: 'confirm_payment', amount: LOT.buy_now });
+    await ann.post(`/orders/${id}/problems`, { reason: 'damaged', description: 'Cracked' });
+    await oscar.post(`/orders/${id}/actions`, { action: 'refund_part', amount: 5_000 });
+    await page.goto(url('/staff?tab=disputes'));
+    assert.match(await page.innerText(`[data-dispute="${id}"]`), /Order total ₩20,000/);
   });
 });

@@ -35,6 +35,7 @@ export const aftersale = {
   'dispute.by.operator': 'Opened by staff',
   'dispute.by.system': 'Opened automatically',
   'dispute.none': 'No open disputes',
+  'dispute.orderTotal': 'Order total {amount}',
   'dispute.openOrder': 'Open order',
   'staff.tab.disputes': 'Disputes',
   'evidence.title': 'Record of the sale',

@@ -40,6 +40,10 @@ export const siteadmin = {
   'siteadmin.category.nameKo': 'Korean name of category {n}',
   'siteadmin.category.up': 'Move category {n} up',
   'siteadmin.category.remove': 'Remove category {n}',
+  'siteadmin.category.removeAsk': 'Remove “{name}”?',
+  'siteadmin.category.removeText':
+    'Once you save, its shows are listed without a category, and sellers can’t choose it. A new category of the same name may not get its shows or tax rates back.',
+  'siteadmin.category.removeYes': 'Remove',
   'siteadmin.category.add': 'Add category',
   'siteadmin.logo': 'Logo',
   'siteadmin.logo.upload': 'Upload logo',

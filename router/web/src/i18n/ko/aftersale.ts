@@ -36,6 +36,7 @@ export const aftersale: Record<keyof typeof english, string> = {
   'dispute.by.operator': '운영자가 접수',
   'dispute.by.system': '자동 접수',
   'dispute.none': '진행 중인 분쟁이 없어요',
+  'dispute.orderTotal': '주문 금액 {amount}',
   'dispute.openOrder': '주문 보기',
   'staff.tab.disputes': '분쟁',
   'evidence.title': '판매 기록',

@@ -41,6 +41,10 @@ export const siteadmin: Record<keyof typeof english, string> = {
   'siteadmin.category.nameKo': '{n}번 카테고리 한국어 이름',
   'siteadmin.category.up': '{n}번 카테고리 위로 이동',
   'siteadmin.category.remove': '{n}번 카테고리 삭제',
+  'siteadmin.category.removeAsk': '‘{name}’ 카테고리를 삭제할까요?',
+  'siteadmin.category.removeText':
+    '저장하면 이 카테고리의 방송은 카테고리 없이 표시되고, 판매자도 선택할 수 없어요. 같은 이름으로 다시 만들어도 방송과 세율이 연결되지 않을 수 있어요.',
+  'siteadmin.category.removeYes': '삭제',
   'siteadmin.category.add': '카테고리 추가',
   'siteadmin.logo': '로고',
   'siteadmin.logo.upload': '로고 올리기',

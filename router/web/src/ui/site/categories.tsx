@@ -2,8 +2,9 @@
 import type { VNode } from 'preact';
 import { freshId } from '../../core/names';
 import { t } from '../../i18n';
-import type { Category } from '../../state/catalog';
+import { type Category, categoryName } from '../../state/catalog';
 import { Down, Plus, Trash } from '../icons';
+import { confirmAction } from '../kit/dialog';
 
 const MAX_CATEGORIES = 30;
 
@@ -22,6 +23,12 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
     const others = rows.filter((one) => one !== row);
     others.splice(Math.max(0, index - 1), 0, row);
     onChange(others);
+  };
+  const remove = (row: CategoryRow): void => {
+    const proceed = (): void => onChange(rows.filter((one) => one !== row));
+    if (!row.id) return proceed();
+    const title = t('siteadmin.category.removeAsk', { name: categoryName(row) });
+    confirmAction({ title, text: t('siteadmin.category.removeText'), yes: t('siteadmin.category.removeYes') }, proceed);
   };
   return (
     <fieldset class="stack" aria-describedby="site-categories-hint" data-field="categories">
@@ -63,7 +70,7 @@ export function CategoryEditor({ rows, onChange }: CategoryEditorProps): VNode {
               type="button"
               class="icon-button"
               aria-label={t('siteadmin.category.remove', { n: index + 1 })}
-              onClick={() => onChange(rows.filter((one) => one !== row))}
+              onClick={() => remove(row)}
             >
               <Trash />
             </button>

@@ -33,7 +33,7 @@ export function Disputes(): VNode {
             <p class="muted small">
               <DisputeLine dispute={dispute} />
             </p>
-            <p class="hint">{`${money(dispute.amount, dispute.currency)} · ${t('order.party.seller')} ${userName(dispute.seller)}`}</p>
+            <p class="hint">{`${t('dispute.orderTotal', { amount: money(dispute.amount, dispute.currency) })} · ${t('order.party.seller')} ${userName(dispute.seller)}`}</p>
           </div>
           {isOperator.value && (
             <a class="button small" href={orderHref(dispute.lot)}>
