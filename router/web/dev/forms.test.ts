@@ -52,8 +52,8 @@ const UNCHECKED_FORMS: Record<string, string> = {
   'ui/staff/sales.tsx': READS,
   'ui/staff/users.tsx': READS,
   'ui/studio/addlot.tsx': CREATES,
-  'ui/studio/auction.tsx': 'sets the start time, and sends nothing that it read',
   'ui/studio/lots/bulkedit.tsx': 'reads each lot again, and skips one whose listed terms have changed',
+  'ui/studio/schedule.tsx': 'uses `useEditor` for its one field, which it reads again before it writes',
 };
 
 const SWITCH = 'turns one thing on or off';

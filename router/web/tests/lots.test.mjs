@@ -305,6 +305,7 @@ test('an import keeps its columns, names a missing photo, and asks before it is 
   await page.waitForSelector(b.at('pre-bid-count'));
   await page.click(b.at('import-undo'));
   await page.waitForSelector(`${QUESTION}:has-text("1 pre-bid will be discarded")`);
+  assert.match(await page.innerText(QUESTION), /photos a duplicate uses stays in your drafts/);
   await page.click(b.at('no'));
   assert.equal((await lots()).length, 1);
 });
@@ -354,6 +355,23 @@ test('the studio explains a missed reserve, a ban of the leader and the relistin
   await page.click('[data-order=remove-bids]');
   await page.click(b.at('yes'));
   await page.waitForSelector(`${b.at('price')}[data-minor="9000"]`);
+});
+
+test('a removal of a bid that fails after the lot has closed is reported', OPTIONS, async () => {
+  const { page, call, asBidder } = await openShow();
+  const { id } = await call('POST', '/auctions', { ...PLAIN_LOT, buy_now: 50_000, duration_ms: 600_000 });
+  await call('POST', `/auctions/${id}/start`, {});
+  const bidder = await asBidder();
+  await bidder('POST', `/auctions/${id}/bids`, { amount: 6_000 });
+  await page.goto(new URL(`/studio/${id}`, page.url()).href);
+  const { promise: isOver, resolve: end } = Promise.withResolvers();
+  await page.route('**/bidders/*/bids', (route) => isOver.then(() => route.abort()));
+  await page.click(b.at('remove-bid'));
+  await page.click(b.at('yes'));
+  await bidder('POST', `/auctions/${id}/bids`, { amount: 50_000 });
+  await page.waitForSelector(b.at('remove-bid'), { state: 'detached' });
+  end();
+  await page.waitForSelector(`${b.at('toast')}:has-text("can’t connect")`);
 });
 
 test('a new lot’s form closes without a question, and keeps its draft', OPTIONS, async () => {
@@ -413,6 +431,51 @@ test('a listing whose creation had no response is created once, with the correct
   const { items } = await call('GET', `/auctions?state=draft&seller=${seller}`);
   assert.equal(items.length, 1);
   assert.deepEqual(await read(items[0].id, ['title', 'reserve']), { title: 'Cup', reserve: 90_000 });
+});
+
+test('a new lot that is changed after a lost response is not added twice', OPTIONS, async () => {
+  const { page, show, call, lots } = await openShow();
+  const submit = () => page.press('#f-title', 'Enter');
+  const titles = async () => (await lots()).map(({ title }) => title);
+  await page.click(b.at('add-lot'));
+  await page.fill('#f-title', 'Jra');
+  await loseResponses(page, '**/api/v1/auctions', submit);
+  await page.fill('#f-title', 'Jar');
+  await loseResponses(page, '**/lot-batches', submit);
+  await page.fill('#f-title', 'Cup');
+  await submit();
+  await page
+    .locator(b.at('added-earlier'))
+    .or(page.locator(row('Cup')))
+    .waitFor();
+  assert.deepEqual(await titles(), ['Jar']);
+  assert.match(await page.innerText(b.at('added-earlier')), /“Jar” was already added/);
+
+  await submit();
+  await closed(page);
+  assert.deepEqual(await titles(), ['Jar', 'Cup']);
+  const { seller } = await call('GET', `/shows/${show}`);
+  const drafts = async () => (await call('GET', `/auctions?state=draft&seller=${seller}`)).items;
+  await eventually('no other draft remains', drafts, (items) => items.length === 2);
+});
+
+test('scheduling an auction shows a start time that another tab has set', OPTIONS, async () => {
+  const { page, call } = await openShow();
+  const { id } = await call('POST', '/auctions', PLAIN_LOT);
+  const storedStart = async () => (await call('GET', `/auctions/${id}`)).start_at_ms;
+  const theirs = Date.now() + 3_600_000;
+  const mine = new Date(Date.now() + 3 * 86_400_000).toISOString().slice(0, 16);
+  await page.goto(new URL(`/studio/${id}`, page.url()).href);
+  await page.click(b.at('schedule'));
+  await page.fill('#start-at', mine);
+  await call('POST', `/auctions/${id}/schedule`, { start_at_ms: theirs });
+  await page.click('.schedule [type=submit]');
+  await page.waitForSelector(`${b.at('conflict')}, body:not(:has(dialog))`);
+  assert.equal(await storedStart(), theirs);
+
+  await page.click('.schedule [type=submit]');
+  await closed(page);
+  assert.equal(await storedStart(), await page.evaluate((text) => new Date(text).getTime(), mine));
 });
 
 test('an import whose batch had no response can only be resumed', OPTIONS, async () => {

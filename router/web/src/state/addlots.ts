@@ -6,7 +6,7 @@ import { BATCH_LOTS, LotSubmission, type SubmissionPorts } from '../core/import/
 import { isRehearsal } from '../core/show';
 import { problemOf } from '../net/api';
 import { createDraft, deleteAuction } from '../net/listings';
-import { addLots } from '../net/studio';
+import { addLots, getOwnShow } from '../net/studio';
 import { rememberCurrency } from './currency';
 import type { ShowRoom } from './show';
 import { enqueueUploads } from './uploads';
@@ -55,11 +55,27 @@ export interface AddedLots {
   refusals: Map<number, unknown>;
 }
 
+/** The lots that a failed submission did add. */
+export interface EarlierLots {
+  title: string;
+  count: number;
+}
+
+interface FailedSubmission {
+  items: readonly Item<File>[];
+  submission: LotSubmission<File>;
+}
+
+const termsOf = (items: readonly Item<File>[]): string =>
+  JSON.stringify(items.map((item) => ({ ...item, files: item.files.map(({ name }) => name) })));
+
 export interface LotAdder {
   /** How many lots of an unfinished submission are in the show. */
   added: number;
   /** After a failure, calling it with the same items resumes. */
   add: (items: readonly Item<File>[]) => Promise<AddedLots>;
+  /** Ends a failed submission that `items` would not resume, and returns what it added, which `add` would add again. */
+  settle: (items: readonly Item<File>[]) => Promise<EarlierLots | undefined>;
 }
 
 /**
@@ -69,7 +85,7 @@ export interface LotAdder {
 export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void): LotAdder {
   const [added, setAdded] = useState(0);
   const [unmounted] = useState(() => new AbortController());
-  const failed = useRef<{ terms: string; submission: LotSubmission<File> } | undefined>(undefined);
+  const failed = useRef<FailedSubmission | undefined>(undefined);
   useEffect(
     () => () => {
       unmounted.abort();
@@ -77,12 +93,22 @@ export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void):
     },
     [unmounted],
   );
-  const add = async (items: readonly Item<File>[]): Promise<AddedLots> => {
-    const terms = JSON.stringify(items.map((item) => ({ ...item, files: item.files.map(({ name }) => name) })));
-    const resumed = failed.current?.terms === terms ? failed.current.submission : undefined;
-    if (!resumed) discard(failed.current?.submission);
+  const settle: LotAdder['settle'] = async (items) => {
+    if (!failed.current || termsOf(failed.current.items) === termsOf(items)) return undefined;
+    const { items: earlier, submission } = failed.current;
+    const ports = portsOf(room);
+    await submission.recoverDrafts(ports);
+    const show = await getOwnShow(room.id);
+    room.changed(show);
+    submission.acknowledge(new Set(show.lots.map(({ auction }) => auction)), ports);
+    discard(submission);
     failed.current = undefined;
-    const submission = resumed ?? new LotSubmission(planLots(items));
+    return earlier[0] && submission.added > 0 ? { title: earlier[0].body.title, count: submission.added } : undefined;
+  };
+  const add = async (items: readonly Item<File>[]): Promise<AddedLots> => {
+    if (failed.current) await settle(items);
+    const submission = failed.current?.submission ?? new LotSubmission(planLots(items));
+    failed.current = undefined;
     setAdded(submission.added);
     const ports = portsOf(room);
     const queue: typeof ports.queue = (lots) => {
@@ -93,7 +119,7 @@ export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void):
       await submission.run({ ...ports, queue }, setAdded, unmounted.signal);
     } catch (caught) {
       if (unmounted.signal.aborted) discard(submission);
-      failed.current = { terms, submission };
+      failed.current = { items, submission };
       throw caught;
     }
     setAdded(0);
@@ -102,5 +128,5 @@ export function useLotAdder(room: ShowRoom, onQueue?: (lots: string[]) => void):
     const refusals = new Map([...submission.refusals].map(([lot, error]) => [itemOf[lot] ?? 0, error]));
     return { count: submission.added, refusals };
   };
-  return { added, add };
+  return { added, add, settle };
 }

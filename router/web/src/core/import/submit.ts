@@ -34,7 +34,7 @@ export class LotSubmission<F> {
   readonly refusals = new Map<number, unknown>();
   /** The lots before this index are in the show, or refused. */
   #next = 0;
-  readonly #lots: (PlannedLot<F> & { key: string; id?: string })[];
+  readonly #lots: (PlannedLot<F> & { key: string; id?: string; isSent?: boolean })[];
 
   constructor(plan: readonly PlannedLot<F>[]) {
     this.#lots = plan.map((lot) => ({ ...lot, key: freshId() }));
@@ -49,6 +49,30 @@ export class LotSubmission<F> {
     return this.#lots.slice(this.#next).flatMap(({ id }) => id ?? []);
   }
 
+  /** Learns the ids of the drafts whose responses were lost, so that `unqueued` lists them. */
+  async recoverDrafts(ports: SubmissionPorts<F>): Promise<void> {
+    for (const lot of this.#lots.slice(this.#next).filter(({ isSent }) => isSent)) {
+      try {
+        lot.id ??= await ports.createDraft(lot.body, lot.key);
+      } catch (caught) {
+        if (!ports.isRefusal?.(caught)) throw caught;
+      }
+    }
+  }
+
+  /** Completes the current batch if the show has it although its request failed. A batch is queued whole or not at all. */
+  acknowledge(queued: ReadonlySet<string>, ports: SubmissionPorts<F>): void {
+    if (this.unqueued.some((id) => queued.has(id))) this.#completeBatch(ports);
+  }
+
+  #completeBatch(ports: SubmissionPorts<F>): void {
+    const batch = this.#lots.slice(this.#next, this.#next + BATCH_LOTS);
+    const created = batch.filter(({ id }) => id !== undefined);
+    for (const { id = '', files } of created) if (files.length > 0) ports.upload(id, files);
+    this.#next += batch.length;
+    this.added += created.length;
+  }
+
   /** Stops before the next batch once `signal` is aborted. */
   async run(ports: SubmissionPorts<F>, onProgress: (added: number) => void, signal?: AbortSignal): Promise<void> {
     while (this.#next < this.total) {
@@ -57,6 +81,7 @@ export class LotSubmission<F> {
       for (let start = 0; start < batch.length; start += CONCURRENT_DRAFTS) {
         const results = await Promise.allSettled(
           batch.slice(start, start + CONCURRENT_DRAFTS).map(async (lot) => {
+            lot.isSent = true;
             lot.id ??= await ports.createDraft(lot.body, lot.key);
           }),
         );
@@ -72,9 +97,7 @@ export class LotSubmission<F> {
         return { auction: id, ...(label && { label }), ...(source !== undefined && { media_of: source }) };
       });
       if (queued.length > 0) await ports.queue(queued);
-      for (const { id = '', files } of created) if (files.length > 0) ports.upload(id, files);
-      this.#next += batch.length;
-      this.added += created.length;
+      this.#completeBatch(ports);
       onProgress(this.added);
     }
   }

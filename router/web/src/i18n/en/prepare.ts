@@ -17,6 +17,10 @@ export const prepare = {
   'prepare.quantityError': 'Enter 1 to 100. The title must also leave space for the number.',
   'prepare.addAnother': 'Save and add another',
   'prepare.added': 'Added “{title}”',
+  'prepare.addedEarlier.one':
+    '“{title}” was already added, without your latest changes. Edit it in the queue, or submit again to add another lot.',
+  'prepare.addedEarlier.other':
+    '{n} lots of “{title}” were already added, without your latest changes. Edit them in the queue, or submit again to add more.',
   'prepare.duplicate': 'Duplicate',
   'prepare.preBidsNote': 'Changing the title, description, photos or currency discards any pre-bids.',
 
@@ -25,7 +29,8 @@ export const prepare = {
   'import.undo': 'Undo import',
   'import.undoTitle.one': 'Delete {n} imported lot?',
   'import.undoTitle.other': 'Delete {n} imported lots?',
-  'import.undoText': 'Their photos and any edits since the import are deleted too. This can’t be undone.',
+  'import.undoText':
+    'Their photos and any edits since the import are deleted too. This can’t be undone. A lot whose photos a duplicate uses stays in your drafts.',
   'import.undoPreBids.one': '{n} pre-bid will be discarded, and its bidder notified.',
   'import.undoPreBids.other': '{n} pre-bids will be discarded, and their bidders notified.',
   'import.undone.one': '{n} lot removed',

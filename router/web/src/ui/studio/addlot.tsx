@@ -12,7 +12,7 @@ import { locale, money, t } from '../../i18n';
 import { listAuctions } from '../../net/listings';
 import { addLot, listOwnShows } from '../../net/studio';
 import { useAction } from '../../state/action';
-import { queueDrafts, useLotAdder } from '../../state/addlots';
+import { type EarlierLots, queueDrafts, useLotAdder } from '../../state/addlots';
 import { type ListingDraft, useListingDraft } from '../../state/listing';
 import { usePolling } from '../../state/polling';
 import type { ShowRoom } from '../../state/show';
@@ -48,13 +48,19 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
   );
   const [quantityText, setQuantityText] = useState('1');
   const [lastAdded, setLastAdded] = useState<string | undefined>(undefined);
+  const [earlier, setEarlier] = useState<EarlierLots | undefined>(undefined);
   const adder = useLotAdder(room);
   const parsed = parseQuantity(quantityText);
   // A title that is too long by itself has its own message.
   const quantity = parsed === 1 || fitsNumber(draft.form.title.trim(), parsed ?? 1) ? parsed : undefined;
   const add = async (body: Body, staysOpen = false) => {
     if (quantity === undefined) return document.getElementById('f-quantity')?.focus();
-    const { refusals } = await adder.add([{ body, quantity, files: draft.files, mediaOf: original?.id }]);
+    const items = [{ body, quantity, files: draft.files, mediaOf: original?.id }];
+    // Only the seller knows whether the form now holds a correction or the next lot.
+    const settled = await adder.settle(items);
+    setEarlier(settled);
+    if (settled) return;
+    const { refusals } = await adder.add(items);
     if (refusals.has(0)) throw refusals.get(0);
     draft.reset(original ? undefined : nextLotForm(draft.form));
     if (!staysOpen) return onClose();
@@ -63,6 +69,19 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
     document.getElementById('f-title')?.focus();
   };
   const media = <MediaPicker files={draft.files} onChange={draft.setFiles} original={original?.id} />;
+  const status = (
+    <>
+      <KeepsDraft />
+      {earlier && (
+        <p class="banner warn" role="alert" data-testid="added-earlier">
+          {t(earlier.count === 1 ? 'prepare.addedEarlier.one' : 'prepare.addedEarlier.other', {
+            title: earlier.title,
+            n: earlier.count,
+          })}
+        </p>
+      )}
+    </>
+  );
   const extra = (
     <Field
       name="quantity"
@@ -114,6 +133,7 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
           draft={draft}
           media={media}
           extra={extra}
+          status={status}
           onSubmit={add}
           onHiddenError={() => setMode('full')}
         />
@@ -125,7 +145,7 @@ export function AddLotDialog({ room, show, original, onClose }: AddLotProps): VN
           showLevel={show.bidder_level}
           media={media}
           extra={extra}
-          status={<KeepsDraft />}
+          status={status}
           submitLabel="studio.add.submit"
           onSubmit={add}
         />
@@ -140,11 +160,13 @@ interface QuickFormProps {
   draft: ListingDraft;
   media: VNode;
   extra: VNode;
+  status: VNode;
   onSubmit: (body: Body, staysOpen: boolean) => Promise<void>;
   onHiddenError: () => void;
 }
 
-function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onHiddenError }: QuickFormProps): VNode {
+function QuickForm({ show, draft, media, extra, status, onSubmit, onHiddenError }: QuickFormProps): VNode {
+  const { form, setForm } = draft;
   const [wrong, setWrong] = useState<Wrong>({});
   const choice = levelChoice(useOfferedLevels(), form.level, show.bidder_level);
   const step = parseMoney(form.step, form.currency);
@@ -198,7 +220,7 @@ function QuickForm({ show, draft: { form, setForm }, media, extra, onSubmit, onH
         })}
       </p>
       {media}
-      <KeepsDraft />
+      {status}
       <ErrorLine problem={action.problem} />
       <button type="submit" class="button big" disabled={action.isBusy}>
         {t('studio.add.submit')}

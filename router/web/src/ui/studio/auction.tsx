@@ -6,7 +6,7 @@ import { href } from '../../core/routes';
 import type { Auction } from '../../core/types';
 import { t, when } from '../../i18n';
 import { listShownMedia } from '../../net/api';
-import { command, deleteAuction, getOwnAuction, schedule } from '../../net/listings';
+import { command, deleteAuction, getOwnAuction } from '../../net/listings';
 import { showOfLot } from '../../net/studio';
 import type { Broadcaster } from '../../net/whip';
 import Missing from '../../pages/missing';
@@ -19,7 +19,7 @@ import { Bidders, useRequestCount } from '../admission';
 import { Again } from '../again';
 import { Cover, coverOf } from '../cover';
 import { Calendar, Edit } from '../icons';
-import { Confirm, Dialog } from '../kit/dialog';
+import { Confirm } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
 import { BidLog } from '../log';
 import { OrderCard } from '../order';
@@ -27,11 +27,11 @@ import { SetupReminder } from '../payments/checklist';
 import { CameraStage, isPublishing, useBroadcaster } from './camera';
 import { CancelButton, Commission, LotResult, RunningLot, UpcomingLot } from './desk';
 import { ListingEditor } from './editors';
-import { localDateTime } from './fields';
 import { Loading, NotYours, Stats, StudioFrame, totalViewers } from './frame';
 import { MediaEditor } from './media';
 import { RemoveBid } from './removebid';
 import { ReserveOf } from './reserve';
+import { ScheduleDialog } from './schedule';
 import { StartButton } from './start';
 
 /** The receipt's video clip runs for 3 s past the close. */
@@ -213,41 +213,6 @@ function BeforeStart({
         />
       )}
     </>
-  );
-}
-
-function ScheduleDialog({ auction, onClose }: { auction: Auction; onClose: () => void }): VNode {
-  const [value, setValue] = useState(localDateTime(auction.start_at_ms));
-  const action = useAction();
-  const startAtMs = new Date(value).getTime();
-  const isPast = startAtMs <= Date.now();
-  const submit = (event: Event) => {
-    event.preventDefault();
-    action.run(() => schedule(auction.id, startAtMs).then(onClose));
-  };
-  return (
-    <Dialog title={t('studio.schedule')} onClose={onClose}>
-      <form class="schedule stack" onSubmit={submit}>
-        <div class="field">
-          <label for="start-at">{t('studio.scheduleAt')}</label>
-          <input
-            id="start-at"
-            type="datetime-local"
-            aria-describedby="start-at-hint"
-            aria-invalid={isPast}
-            value={value}
-            onInput={(event) => setValue(event.currentTarget.value)}
-          />
-          <p id="start-at-hint" class={isPast ? 'field-error' : 'hint'}>
-            {t(isPast ? 'studio.err.past' : 'studio.scheduleHint')}
-          </p>
-        </div>
-        <ErrorLine problem={action.problem} />
-        <button type="submit" class="button big" disabled={action.isBusy || value === '' || isPast}>
-          {t('studio.scheduleGo')}
-        </button>
-      </form>
-    </Dialog>
   );
 }
 

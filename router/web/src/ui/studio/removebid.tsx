@@ -9,12 +9,17 @@ import { Confirm } from '../kit/dialog';
 import { ErrorLine, WarningBanner } from '../kit/states';
 import { personName } from '../log';
 
+/** The button is unmounted when its lot closes, so a request that fails afterwards is reported in a toast. */
 export function RemoveBid({ auction }: { auction: Auction }): VNode | null {
+  const isRunning = auction.phase === 'live' || auction.phase === 'paused';
+  return isRunning ? <RemoveBidButton key={auction.id} auction={auction} /> : null;
+}
+
+function RemoveBidButton({ auction }: { auction: Auction }): VNode {
   const action = useAction();
-  // Fixed when the dialog opens, so that a newer leader or lot is never affected.
-  const [target, setTarget] = useState<{ lot: string; bidder: string } | undefined>(undefined);
-  const { id, leader, phase } = auction;
-  if (phase !== 'live' && phase !== 'paused') return null;
+  // Fixed when the dialog opens, so that a newer leader is never affected.
+  const [target, setTarget] = useState<string | undefined>(undefined);
+  const { leader } = auction;
   return (
     <div>
       <button
@@ -22,24 +27,24 @@ export function RemoveBid({ auction }: { auction: Auction }): VNode | null {
         class="button small ghost-danger"
         disabled={action.isBusy || !leader}
         data-testid="remove-bid"
-        onClick={() => setTarget(leader ? { lot: id, bidder: leader } : undefined)}
+        onClick={() => setTarget(leader ?? undefined)}
       >
         {t('studio.removeBid')}
       </button>
       <ErrorLine problem={action.problem} />
-      {target?.lot === id && (
+      {target && (
         <Confirm
           danger
-          title={t('studio.removeBidTitle', { name: personName(target.bidder, undefined) })}
+          title={t('studio.removeBidTitle', { name: personName(target, undefined) })}
           text={t('studio.removeBidText')}
           yes={t('studio.removeBid')}
           onYes={() => {
             setTarget(undefined);
-            action.run(() => banAndRemove(auction, target.bidder));
+            action.run(() => banAndRemove(auction, target));
           }}
           onNo={() => setTarget(undefined)}
         >
-          {target.bidder !== leader && <WarningBanner text={t('studio.removeBidOutbid')} />}
+          {target !== leader && <WarningBanner text={t('studio.removeBidOutbid')} />}
         </Confirm>
       )}
     </div>
