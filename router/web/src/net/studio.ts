@@ -34,7 +34,7 @@ export const getShowSchedule = (id: string, signal: AbortSignal): Promise<compon
 export const endShow = (id: string): Promise<Show> => ask('post', '/api/v1/shows/{id}/end', { at: { id }, hat });
 export const listOwnShows = async (signal: AbortSignal): Promise<Show[]> =>
   (await ask('get', '/api/v1/shows', { hat, signal })).items;
-export const showOfLot = (id: string, signal: AbortSignal): Promise<Show> =>
+export const showOfLot = (id: string, signal?: AbortSignal): Promise<Show> =>
   ask('get', '/api/v1/auctions/{id}/show', { at: { id }, signal });
 
 /** Naming the previous lot makes a repeated request harmless. */

@@ -283,6 +283,8 @@ export const orders = {
   'order.offer': 'Offer to next bidder',
   'order.sendOffer': 'Send offer',
   'order.belowReserve': 'I agree to sell for {amount}, which is below my reserve price.',
+  'order.offerChanged': 'The offer wasn’t sent, because it has changed. Check it again.',
+  'order.offerRelisted': 'You’ve put this lot back into its show, so the same item could sell twice.',
   'order.latestOffer': 'View the latest offer',
   'order.runAgain': 'Run again in the show',
   'order.warn.pay': 'Review the items before you pay.',

@@ -283,6 +283,8 @@ export const orders: Record<keyof typeof english, string> = {
   'order.offer': '차순위 입찰자에게 제안',
   'order.sendOffer': '제안 보내기',
   'order.belowReserve': '최저 낙찰가보다 낮은 {amount}에 판매하는 데 동의해요.',
+  'order.offerChanged': '제안 내용이 바뀌어 보내지 않았어요. 다시 확인해 주세요.',
+  'order.offerRelisted': '라이브에 다시 올린 상품이에요. 같은 상품이 두 번 팔릴 수 있어요.',
   'order.latestOffer': '최근 제안 보기',
   'order.runAgain': '라이브에 다시 올리기',
   'order.warn.pay': '결제하기 전에 주문 상품을 확인해 주세요.',
