@@ -2,12 +2,15 @@
 // the page showed, refusals appear at their field, and unsaved input is not dropped without a question.
 import assert from 'node:assert/strict';
 import { before, describe, test } from 'node:test';
+import { ApiUser } from './lib/api-user.mjs';
 import * as b from './lib/browser.mjs';
 import { startEmptyNode } from './lib/cluster.mjs';
 import { checkEditor } from './lib/editors.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { accountOf, stageWithProvider } from './lib/oidc.mjs';
 import { ADDRESS, awaitStatus, step } from './lib/orders.mjs';
+import { node } from './lib/people.mjs';
+import { photo } from './lib/pottery.mjs';
 import { PHONE } from './lib/screens.mjs';
 import { shopOf } from './lib/shop.mjs';
 
@@ -70,6 +73,23 @@ async function wonLot(show) {
   return id;
 }
 
+/** A show's lot with three bidders, whose winner's order is canceled. `second` is the id of the runner-up. */
+async function canceledWin() {
+  const [third, second] = await Promise.all(
+    ['cat', 'bob'].map((name) => ApiUser.signIn(stage.cluster, node(stage.cluster, 1), name)),
+  );
+  const { id: show } = await post(sora, '/shows', { title: 'Friday' });
+  const { id } = await post(sora, '/auctions', LOT);
+  await post(sora, `/shows/${show}/lots`, { auction: id });
+  await post(sora, `/shows/${show}/lots/${id}/start`);
+  await third.post(`/auctions/${id}/bids`, { amount: LOT.start_price });
+  await second.post(`/auctions/${id}/bids`, { amount: 15_000 });
+  await post(ann, `/auctions/${id}/bids`, { amount: LOT.buy_now });
+  await eventually('the order exists', () => get(sora, `/orders/${id}`).catch(() => undefined));
+  await act(sora, id, { action: 'cancel' });
+  return { id, show, second: second.id };
+}
+
 async function paidOrder() {
   const id = await wonLot();
   const { total } = await get(ann, `/orders/${id}`);
@@ -101,6 +121,72 @@ describe('forms', { timeout: 600_000 }, () => {
       interfere: () => put(sora, '/me/handle', { handle: 'sora_kiln' }),
       difference: /sora_kiln/,
     }));
+
+  test('a handle that a half-failed save has stored can be taken back', async () => {
+    const { page } = ann;
+    const save = () => page.click(`${b.at('profile-form')} [type=submit]`);
+    await page.goto(url('/me'));
+    await page.fill('#me-handle', 'ann_pots');
+    await page.fill('#me-bio', 'Collector');
+    await page.route('**/me/profile', (route) => route.abort());
+    await save();
+    await page.waitForSelector(`${b.at('profile-form')} .field-error`);
+    await page.unroute('**/me/profile');
+    await page.fill('#me-handle', '');
+    await save();
+    await page.waitForSelector(`${b.at('toast')}:has-text("Saved")`);
+    assert.equal((await get(ann, '/me')).handle ?? '', '');
+  });
+
+  test('a banner that is chosen while the photo uploads is saved too', async () => {
+    const { page } = sora;
+    await page.goto(url('/me'));
+    const image = await photo(page, 'jar');
+    const { promise: held, resolve: hold } = Promise.withResolvers();
+    await page.route('**/images/photo', (route) =>
+      route.request().method() === 'GET' ? route.fallback() : hold(route),
+    );
+    await page.locator('.image-picker input').first().setInputFiles(image);
+    const upload = await held;
+    await page.locator('.image-picker input').last().setInputFiles(image);
+    await upload.continue();
+    await page.waitForSelector(`${b.at('profile-images')}[aria-busy=false]`);
+    await page.unroute('**/images/photo');
+    assert.equal((await page.request.get(url(`/api/v1/sellers/${sora.id}/images/banner`))).status(), 200);
+  });
+
+  test('an offer to the next bidder is made at the price that it showed, and warns of a relisting', async () => {
+    const { page } = sora;
+    const { id, show, second } = await canceledWin();
+    await post(sora, `/shows/${show}/lots/${id}/relist`);
+    await openAndClick(sora, `/orders/${id}`, '[data-step=offer]');
+    await page.waitForSelector('[role=alertdialog]:has-text("₩15,000")');
+    const setBarred = (listed) =>
+      post(sora, `/sellers/${sora.id}/moderation`, { list: 'barred', value: second, listed });
+    await setBarred(true);
+    await page.click(b.at('yes'));
+    await page.waitForSelector('[role=alertdialog]:has-text("wasn’t sent"), [data-action=cancel]');
+    await setBarred(false);
+    const latest = await get(sora, `/orders/${id}`);
+    assert.equal(latest.offer, 1, `it was offered for ${latest.amount}`);
+    assert.match(await page.innerText('[role=alertdialog]'), /₩10,000.*could sell twice/s);
+    await page.click(b.at('yes'));
+    await page.waitForSelector('[role=alertdialog]:has-text("₩15,000")');
+    await page.click(b.at('yes'));
+    await page.waitForURL(/offer=2/);
+    assert.equal((await get(sora, `/orders/${id}`)).amount, 15_000);
+  });
+
+  test('a lot that another tab has offered to the next bidder is not relisted unseen', async () => {
+    const { page } = sora;
+    const { id, show } = await canceledWin();
+    await page.goto(url(`/orders/${id}`));
+    await page.waitForSelector('[data-step=relist]');
+    await post(sora, `/orders/${id}/offers`, { offer: 2 });
+    await page.click('[data-step=relist]');
+    await page.waitForSelector(`${b.at('toast')}:has-text("Nothing was done"), ${b.at('console')}, ${b.at('prepare')}`);
+    assert.equal((await get(sora, `/shows/${show}`)).lots.length, 1);
+  });
 
   test('the saved address', async () => {
     await put(ann, '/me/wallet/address', HOME);
@@ -427,6 +513,17 @@ describe('forms', { timeout: 600_000 }, () => {
       difference: /Was\s+Bank 123\s+Now\s+Bank 456/,
     }));
 
+  test('a zone’s fee is refused at its field, with its limit', async () => {
+    const { page } = sora;
+    await patch(olga, '/admin/site/shipping', { enabled: true });
+    await patch(sora, '/me/seller-settings', { shipping_zones: [ZONE, { ...ZONE, postal_prefixes: ['40'] }] });
+    await page.goto(url('/sales?tab=settings'));
+    const zone = page.locator('.zone').last();
+    await zone.locator('[name=zone-fee]').fill('9000000000000');
+    await page.click('.seller-settings [type=submit]');
+    assert.match(await zone.locator('.field:has([name=zone-fee]) .field-error').innerText(), /₩[\d,]+/);
+  });
+
   test('tax', () =>
     checkRecord(olga, {
       source: 'ui/tax/settings.tsx',
@@ -457,6 +554,20 @@ describe('forms', { timeout: 600_000 }, () => {
       theirs: { inclusive: false },
       difference: /Was\s+Tax is included\s+Now\s+Tax is added at checkout/,
     }));
+
+  test('a tax rate can be typed with a decimal comma', async () => {
+    const { page } = olga;
+    await patch(olga, '/admin/site/tax', { rates: [{ country: 'AU', rate_ppm: 100_000, taxes_shipping: true }] });
+    await page.goto(url('/staff?tab=site&section=tax'));
+    const rate = page.locator('[name="0.rate"]');
+    await rate.fill('101');
+    assert.equal(await rate.evaluate((input) => input.validity.valid), false);
+    await rate.clear();
+    await rate.pressSequentially('8,5');
+    await page.click(`${b.at('site-tax')} [type=submit]`);
+    await page.waitForSelector(`${b.at('toast')}:has-text("Saved")`);
+    assert.equal((await get(olga, '/admin/site/tax')).rates[0].rate_ppm, 85_000);
+  });
 
   test('the identity settings', () =>
     checkRecord(olga, {

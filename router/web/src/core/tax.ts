@@ -11,7 +11,7 @@ export type SellerYear = Schemas['SellerYear'];
 
 const PPM_PER_PERCENT = 10_000;
 export const toPercent = (ppm: number): number => ppm / PPM_PER_PERCENT;
-export const toPpm = (percent: string): number => Math.round(Number(percent) * PPM_PER_PERCENT);
+export const toPpm = (percent: string): number => Math.round(Number(percent.replace(',', '.')) * PPM_PER_PERCENT);
 
 /** Spells out the country of a jurisdiction such as `KR` or `US-CA`. */
 export function jurisdictionName(jurisdiction: string, locale: string): string {

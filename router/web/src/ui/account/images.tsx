@@ -1,10 +1,10 @@
 /** The account page's photo and banner, and the staff's button that removes another seller's. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { hue } from '../../core/names';
 import { t } from '../../i18n';
 import { deleteImage, type ImageKind, takeDownImages, uploadImage } from '../../net/discovery';
-import { useSingleAction } from '../../state/action';
+import { useAction, useSingleAction } from '../../state/action';
 import { Avatar, imageRevision, SellerImage } from '../kit/avatar';
 import { Confirm, confirmAction } from '../kit/dialog';
 import { ErrorLine } from '../kit/states';
@@ -45,7 +45,11 @@ function reloadImages(user: string): void {
 }
 
 export function ProfileImages({ id, name }: { id: string; name: string }): VNode {
-  const { isBusy, problem, run } = useSingleAction();
+  const { isBusy, problem, run: track } = useAction();
+  const lastRequest = useRef<Promise<void>>(Promise.resolve());
+  // An image that is chosen during another's upload waits for it, so that the last choice is the one that stays.
+  const run = (request: () => Promise<void>): void =>
+    track(() => (lastRequest.current = lastRequest.current.then(request, request)));
   const [isUnreadable, setUnreadable] = useState(false);
   const [exists, setExists] = useState<Record<ImageKind, boolean>>({ photo: false, banner: false });
   const mark = (kind: ImageKind, value: boolean): void => setExists((before) => ({ ...before, [kind]: value }));

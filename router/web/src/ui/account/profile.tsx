@@ -1,6 +1,7 @@
 /** The account page's public profile form and its list of followed sellers. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
+import { mergeDrafts } from '../../core/merge';
 import { href } from '../../core/routes';
 import type { Account } from '../../core/types';
 import { t } from '../../i18n';
@@ -34,11 +35,21 @@ export async function loadProfile(id: string): Promise<Profile> {
 
 const toDraft = ({ me, bio }: Profile) => ({ name: me.name, handle: me.handle ?? '', bio });
 
+type Draft = ReturnType<typeof toDraft>;
+
+/** Saving takes several requests. After a failure, this is `shown` with those of the `sent` values that were stored. */
+async function withSavedPart(shown: Profile, sent: Draft): Promise<Profile> {
+  const current = await loadProfile(shown.me.id);
+  const hasOthersChanges = mergeDrafts(toDraft(shown), sent, toDraft(current)).changes.length > 0;
+  return hasOthersChanges ? shown : current;
+}
+
 export function ProfileForm({ profile, onSaved }: { profile: Profile; onSaved: (saved: Profile) => void }): VNode {
   const load = () => loadProfile(profile.me.id);
   const editor = useEditor({ record: profile, toDraft, load });
   const { draft, problem } = editor;
   const [isHandleInvalid, setHandleInvalid] = useState(false);
+  const unfinished = useRef<Draft | undefined>(undefined);
   const submit = (event: Event) => {
     event.preventDefault();
     const [name, bio] = [draft.name.trim(), draft.bio.trim()];
@@ -46,7 +57,9 @@ export function ProfileForm({ profile, onSaved }: { profile: Profile; onSaved: (
     setHandleInvalid(!HANDLE.test(handle));
     if (!HANDLE.test(handle)) return;
     editor.change({ name, handle, bio });
-    const write = async (shown: Profile): Promise<Profile> => {
+    const write = async (record: Profile): Promise<Profile> => {
+      const shown = unfinished.current ? await withSavedPart(record, unfinished.current) : record;
+      unfinished.current = { name, handle, bio };
       // The handle goes first, because it is the change that is likely to be refused.
       const me = handle === (shown.me.handle ?? '') ? shown.me : await takeHandle(handle || null, shown.me.etag);
       if (name !== shown.me.name) await renameMe(name, me.etag);
@@ -54,6 +67,7 @@ export function ProfileForm({ profile, onSaved }: { profile: Profile; onSaved: (
       return load();
     };
     editor.save(write, (saved) => {
+      unfinished.current = undefined;
       confirmName();
       onSaved(saved);
       toast(t('ui.saved'));

@@ -109,14 +109,16 @@ function ZonePlace({ zone, isSurcharge, onChange }: ZoneProps & { isSurcharge: b
   );
 }
 
-function ZoneFees({ zone, onChange }: ZoneProps): VNode {
+/** `path` is the zone's place in the request. */
+function ZoneFees({ zone, path, onChange }: ZoneProps & { path: string }): VNode {
   const currencies = new Set([...useCurrencies(), zone.currency]);
   return (
-    <div class="zone-fields">
+    <div class="zone-fields" data-currency={zone.currency}>
       <label class="field">
         {t('zones.currency')}
         <select
           name="zone-currency"
+          data-field={`${path}.currency`}
           value={zone.currency}
           onChange={(e) => onChange({ ...zone, currency: e.currentTarget.value })}
         >
@@ -129,6 +131,7 @@ function ZoneFees({ zone, onChange }: ZoneProps): VNode {
             {t(`zones.${name}`)}
             <input
               name={`zone-${name}`}
+              data-field={`${path}.${name}`}
               inputMode="decimal"
               autocomplete="off"
               placeholder="0"
@@ -152,6 +155,7 @@ interface ZoneEditorProps {
 
 export function ZoneEditor({ zones, currency, areSurcharges = false, showErrors, onChange }: ZoneEditorProps): VNode {
   const parsed = parseZones(zones, areSurcharges);
+  const list = areSurcharges ? 'surcharges' : 'shipping_zones';
   const replace = (old: ZoneDraft) => (next: ZoneDraft) => onChange(zones.map((zone) => (zone === old ? next : zone)));
   return (
     <>
@@ -169,7 +173,7 @@ export function ZoneEditor({ zones, currency, areSurcharges = false, showErrors,
             </button>
           </div>
           <ZonePlace zone={zone} isSurcharge={areSurcharges} onChange={replace(zone)} />
-          <ZoneFees zone={zone} onChange={replace(zone)} />
+          <ZoneFees zone={zone} path={`${list}[${index}]`} onChange={replace(zone)} />
         </fieldset>
       ))}
       {showErrors && typeof parsed === 'string' && <ErrorLine text={t(`zones.error.${parsed}`)} />}

@@ -8,6 +8,8 @@ import { checkboxProps, type Editable, partOf, textProps } from '../kit/controls
 import { CountrySelect } from '../orders/address';
 
 const MAX_RATES = 200;
+/** From 0 to 100, with a decimal point or comma. A number input would drop the comma, and read `8,5` as 85. */
+const PERCENT = String.raw`100([.,]0{1,4})?|\d{1,2}|\d{0,2}[.,]\d{1,4}`;
 
 export const toRateDraft = (rate: TaxRate) => ({
   country: rate.country,
@@ -48,7 +50,7 @@ export const describeRates = (rates: RateDraft[]): string =>
 export const PercentField = ({ label, ...input }: { label: string } & ReturnType<typeof textProps>): VNode => (
   <label class="field">
     {`${label} (%)`}
-    <input {...input} type="number" required min={0} max={100} step={0.0001} />
+    <input {...input} inputMode="decimal" autocomplete="off" required pattern={PERCENT} title="0–100" />
   </label>
 );
 
