@@ -239,7 +239,7 @@ test(
     await seller.page.click(b.at('end-show'));
     await seller.page.click(b.at('yes'));
     await Promise.all(shoppers.map(({ page }) => page.waitForSelector(b.at('show-ended'))));
-    assert.match(await seller.page.textContent(b.at('show-summary')), /2 lots sold · ₩184,000/);
+    await seller.page.waitForSelector(`${b.at('show-summary')}:has-text("2 lots sold · ₩184,000")`);
     const { lots } = await cluster.api(act.node(cluster, 3), `/api/v1/shows/${show}`);
     assert.deepEqual(
       lots.map(({ auction, outcome }) => [auction, outcome]),
