@@ -84,7 +84,10 @@ def _translate(value: Any, path: str) -> Any:
 
 
 def _corrected(fields: Json, recorded: Json) -> Json:
-    """Up to 0.6.0, a sale that had ended still showed its commission, and held money was dated from when it was due."""
+    """Up to 0.6.0, a sale that had ended still showed its commission, and held money was dated from when it was due.
+
+    A guest's report had their id in place of their name, and the topic `bids` had no e-mail.
+    """
     fields = dict(fields)
     has_ended = recorded.get("status") == "canceled" or recorded.get("state") in ENDED_STATES
     if has_ended and isinstance(fields.get("commission"), int):
@@ -93,7 +96,17 @@ def _corrected(fields: Json, recorded: Json) -> Json:
     if fields.get("step") == "release_hold":
         due_ms = fields["since_ms"]
         fields["since_ms"] = Condition(f"at most {due_ms}", lambda since_ms: since_ms <= due_ms)
+    if "reports" in fields and isinstance(fields["reports"], list):
+        fields["reports"] = [_with_guest_name(report) for report in fields["reports"]]
+    if fields.get("topic") == "bids" and fields.get("email") is None:
+        fields["email"] = True
     return fields
+
+
+def _with_guest_name(report: Json) -> Json:
+    if not str(report.get("name")).startswith("guest-"):
+        return report
+    return report | {"name": Condition("the guest's name", lambda name: name not in (None, "", report["name"]))}
 
 
 def _renamed(fields: Json, names: dict[str, str]) -> Json:
