@@ -24,8 +24,7 @@ const REFUSAL = '.field-error,[aria-invalid=true],.bad[role=alert]';
 
 /** A submitted form counts as saved, unless it shows a refusal. */
 const isSaved = (field: Field, { original, submitted }: Edit): boolean =>
-  valueOf(field) === original ||
-  (valueOf(field) === submitted && !field.closest('form')?.querySelector(REFUSAL));
+  valueOf(field) === original || (valueOf(field) === submitted && !field.closest('form')?.querySelector(REFUSAL));
 
 function remember(field: Field | null, original?: string): void {
   for (const old of edits.keys()) if (!old.isConnected) edits.delete(old);
