@@ -1,4 +1,4 @@
-//! Tells the result of an auction to the bidders who did not win it, and may not have watched it close.
+//! Notifies an auction's losing bidders of its result, because they may have left before the close.
 //!
 //! Those are the bidders who left a maximum or a pre-bid, and the leader of an auction that did not sell. A plain bid
 //! that was outbid gets no stored notice, so that a rush costs no commit for each of its bidders. The notice names no
@@ -12,7 +12,7 @@ use crate::{context::Context, guest_owner::same_person};
 use auction::{AuctionView, Outcome, Phase};
 use commerce_types::{error::Result, ids::is_rehearsal};
 
-/// Bidders whose shard stays unavailable for this long are not told.
+/// Bidders whose shard stays unavailable for this long are not notified.
 const GIVE_UP_MS: u64 = 7 * 86_400_000;
 
 /// The notice that an auction's close causes, if it can have a recipient.
@@ -32,7 +32,7 @@ pub fn kind_of(cx: &Context, view: &AuctionView) -> Option<ActivityKind> {
     }
 }
 
-/// Schedules the notices of an auction that closed at this Unix time. A repeat tells nobody twice.
+/// Schedules the notifications for an auction that closed at the Unix time `closed_ms`. It is idempotent.
 #[erased::boxed]
 pub async fn announce(cx: &Context, view: &AuctionView, kind: ActivityKind, closed_ms: u64) -> Result<()> {
     let winner_ids = match &view.leader {
